@@ -16,7 +16,7 @@ use component::{ClassifiedError, Target};
 use parking_lot::Mutex;
 use prometheus::Registry;
 use syntax::Block;
-use tail::{BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL};
+use tail::{BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL, Listings};
 
 use file_end::{FileEnd, NewContent};
 use ignored::{IgnoredFiles, Recording};
@@ -161,6 +161,7 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
         }
     };
 
+    let mut listings = Listings::default();
     let (mut targets, mut failures, mut unmatched_patterns) = (Vec::new(), Vec::new(), Vec::new());
     for Target(labels) in &arguments.path_targets {
         let label = |name| labels.get(name).unwrap_or_default();
@@ -176,7 +177,7 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
             }
         };
 
-        let result = search.find_with_ignored(&mut record_ignored);
+        let result = search.find_with_ignored(&mut listings, &mut record_ignored);
         if result.files.is_empty() && result.errors.is_empty() {
             unmatched_patterns.push(label("__path__"));
         }

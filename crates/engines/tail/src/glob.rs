@@ -10,7 +10,8 @@ use std::path::{Component, MAIN_SEPARATOR_STR, Path, PathBuf, PrefixComponent};
 use std::time::Duration;
 
 use error_kind::{ClassifiedError, ErrorKind};
-use go_compat::glob::{Dialect, Wildcard};
+
+use crate::listings::{EntryKind, Listings, NameCounts, NamePattern, read_directory};
 
 /// The maximum number of patterns that braces may expand to.
 const MAX_PATTERNS: usize = 10_000;
@@ -32,7 +33,7 @@ enum PathSegment {
     /// A Windows drive or share, such as `C:` or `\\server\share`. It is always the first segment.
     Volume(String),
     Name(String),
-    Wildcard(Wildcard),
+    Wildcard(NamePattern),
     /// `**`
     Recursive,
 }
@@ -86,34 +87,46 @@ impl FileSearch {
     /// Returns the matching files.
     #[must_use]
     pub fn find(&self) -> Matches {
-        self.find_with_ignored(&mut |_, _| {})
+        self.find_with_ignored(&mut Listings::default(), &mut |_, _| {})
     }
 
     /// Like [`FileSearch::find`], and passes the path and the size of each file that is too old to `ignore`.
-    pub fn find_with_ignored(&self, ignore: &mut dyn FnMut(&Path, u64)) -> Matches {
+    /// The searches of one pass share `listings`.
+    pub fn find_with_ignored(&self, listings: &mut Listings, ignore: &mut dyn FnMut(&Path, u64)) -> Matches {
         let mut files = BTreeSet::new();
-        let errors = self.walk(self.max_age, &mut |path| _ = files.insert(path.to_owned()), ignore);
+        let errors = self.walk(self.max_age, listings, &mut |path| _ = files.insert(path.to_owned()), ignore);
         Matches { files, errors }
     }
 
     /// Visits each matching file, possibly more than once. Returns the read errors, each with its path and
     /// cause.
     pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
-        self.walk(self.max_age, visit, &mut |_, _| {})
+        self.for_each_in_pass(&mut Listings::default(), visit)
+    }
+
+    /// Like [`FileSearch::for_each`], for one of many searches that share `listings`.
+    pub fn for_each_in_pass(
+        &self,
+        listings: &mut Listings,
+        visit: &mut dyn FnMut(&Path),
+    ) -> Vec<ClassifiedError> {
+        self.walk(self.max_age, listings, visit, &mut |_, _| {})
     }
 
     /// Like [`FileSearch::for_each`], but also visits the files that exceed the maximum age.
     pub fn for_each_of_any_age(&self, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
-        self.walk(Duration::ZERO, visit, &mut |_, _| {})
+        self.walk(Duration::ZERO, &mut Listings::default(), visit, &mut |_, _| {})
     }
 
     fn walk(
         &self,
         max_age: Duration,
+        listings: &mut Listings,
         visit: &mut dyn FnMut(&Path),
         ignore: &mut dyn FnMut(&Path, u64),
     ) -> Vec<ClassifiedError> {
-        let mut walk = Walk { search: self, max_age, visit, ignore, match_count: 0, errors: Vec::new() };
+        let mut walk =
+            Walk { search: self, max_age, listings, visit, ignore, match_count: 0, errors: Vec::new() };
         for parts in &self.pattern.0 {
             walk.walk(Path::new(MAIN_SEPARATOR_STR), parts, &mut Vec::new());
         }
@@ -224,7 +237,7 @@ impl PathSegment {
         if !text.contains(['*', '?', '[', '\\']) {
             return Ok(Self::Name(text.to_owned()));
         }
-        Wildcard::new(text, Dialect::Doublestar).map(Self::Wildcard).map_err(str::to_owned)
+        NamePattern::new(text).map(Self::Wildcard).map_err(str::to_owned)
     }
 
     fn volume(prefix: PrefixComponent<'_>) -> Self {
@@ -303,19 +316,12 @@ fn split_braces(pattern: &str) -> Result<Option<(&str, Vec<&str>, &str)>, &'stat
 struct Walk<'a> {
     search: &'a FileSearch,
     max_age: Duration,
+    listings: &'a mut Listings,
     visit: &'a mut dyn FnMut(&Path),
     /// Receives the path and the size of each file that exceeds `max_age`.
     ignore: &'a mut dyn FnMut(&Path, u64),
     match_count: usize,
     errors: Vec<ClassifiedError>,
-}
-
-/// What a directory entry reveals about a path. Knowing that it is a file saves a `stat` call.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum EntryKind {
-    File,
-    /// Anything else, including a symbolic link to a file.
-    Unknown,
 }
 
 impl Walk<'_> {
@@ -333,7 +339,7 @@ impl Walk<'_> {
                 );
             }
             PathSegment::Name(name) => self.enter(&dir.join(name), EntryKind::Unknown, rest, ancestors),
-            PathSegment::Wildcard(pattern) => self.entries(dir, &mut |walk, name, kind| {
+            PathSegment::Wildcard(pattern) => self.candidates(dir, pattern, &mut |walk, name, kind| {
                 if pattern.is_match(name) {
                     walk.enter(&dir.join(name), kind, rest, ancestors);
                 }
@@ -389,22 +395,34 @@ impl Walk<'_> {
         (self.visit)(path);
     }
 
-    /// Visits the names in a directory, each with its kind.
-    fn entries(&mut self, dir: &Path, visit: &mut dyn FnMut(&mut Self, &str, EntryKind)) {
-        let entries = match fs::read_dir(dir) {
-            Ok(entries) => entries,
-            Err(error) => return self.record_error(dir, &error),
+    /// Visits at least those names in a directory that match `pattern`.
+    fn candidates(
+        &mut self,
+        dir: &Path,
+        pattern: &NamePattern,
+        visit: &mut dyn FnMut(&mut Self, &str, EntryKind),
+    ) {
+        let Some(listing) = self.listings.get(dir) else {
+            let counts = self.entries(dir, visit);
+            return self.listings.record_visit(dir, counts);
         };
-        let mut non_utf8 = 0;
-        for entry in entries.flatten() {
-            match entry.file_name().to_str() {
-                Some(name) => {
-                    let is_file = entry.file_type().is_ok_and(|kind| kind.is_file());
-                    visit(self, name, if is_file { EntryKind::File } else { EntryKind::Unknown });
-                }
-                None => non_utf8 += 1,
-            }
+
+        for (name, kind) in listing.candidates(pattern) {
+            visit(self, name, *kind);
         }
+        self.record_skipped_names(dir, listing.counts);
+    }
+
+    /// Visits the names in a directory, each with its kind.
+    fn entries(&mut self, dir: &Path, visit: &mut dyn FnMut(&mut Self, &str, EntryKind)) -> NameCounts {
+        let result = read_directory(dir, &mut |name, kind| visit(self, name, kind));
+        let counts = result.inspect_err(|error| self.record_error(dir, error)).unwrap_or_default();
+
+        self.record_skipped_names(dir, counts);
+        counts
+    }
+
+    fn record_skipped_names(&mut self, dir: &Path, NameCounts { non_utf8, .. }: NameCounts) {
         if non_utf8 > 0 && self.errors.len() < MAX_ERRORS {
             self.errors
                 .push(format!("{}: skipped {non_utf8} names that are not valid UTF-8", dir.display()).into());

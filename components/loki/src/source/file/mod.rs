@@ -19,7 +19,8 @@ use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
 use tail::{
-    BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL, Options, ReadProblem, TailedFiles, TextProblem,
+    BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL, Listings, Options, ReadProblem, TailedFiles,
+    TextProblem,
 };
 
 pub use arguments::Arguments;
@@ -189,10 +190,12 @@ impl Tailer {
         self.last_report = None;
         self.has_new_targets = true;
         let previous_errors = std::mem::take(&mut self.target_errors);
+        let mut listings = Listings::default();
         self.files.follow_each(self.last_discovery, |add_file| {
             for Target(labels) in &self.arguments.targets {
                 let max_age = self.arguments.file_match.ignore_older_than;
-                self.target_errors.extend(resolve_target(labels, &self.arguments, max_age, add_file));
+                let errors = resolve_target(labels, &self.arguments, max_age, &mut listings, add_file);
+                self.target_errors.extend(errors);
             }
         });
         for error in self.target_errors.difference(&previous_errors) {
@@ -208,9 +211,10 @@ impl Tailer {
         }
 
         let now = Instant::now();
+        let mut listings = Listings::default();
         for Target(labels) in &self.arguments.targets {
             // `discover` reports the same errors.
-            resolve_target(labels, &self.arguments, Duration::ZERO, &mut |path, labels| {
+            resolve_target(labels, &self.arguments, Duration::ZERO, &mut listings, &mut |path, labels| {
                 self.files.skip_existing(path, labels, now);
             });
         }
@@ -340,6 +344,7 @@ fn resolve_target(
     target: &Labels,
     arguments: &Arguments,
     max_age: Duration,
+    listings: &mut Listings,
     add_file: &mut dyn FnMut(&str, &Labels),
 ) -> Vec<ClassifiedError> {
     let path = target.get("__path__").unwrap_or_default();
@@ -358,9 +363,9 @@ fn resolve_target(
     }
     let exclude = target.get("__path_exclude__").unwrap_or_default();
     match FileSearch::new(path, exclude, max_age) {
-        Ok(search) => {
-            search.for_each(&mut |path| path.to_str().into_iter().for_each(|path| add_file(path, &labels)))
-        }
+        Ok(search) => search.for_each_in_pass(listings, &mut |path| {
+            path.to_str().into_iter().for_each(|path| add_file(path, &labels))
+        }),
         Err(error) => vec![error.into()],
     }
 }
