@@ -10,7 +10,7 @@ use reassembly::{
 };
 use syntax::{Block, ByteSize};
 
-use super::formats::{parse_time, stream_key, substring};
+use super::formats::{parse_time, substring};
 use super::row::Row;
 use super::stage::{BuildContext, Stage};
 use super::warning::Warning;
@@ -146,7 +146,7 @@ impl Stage for CriStage {
 
 impl CriStage {
     fn join<'a>(&self, row: Row<'a>, stream: Stream, is_partial: bool, next: &mut dyn FnMut(Row<'a>)) {
-        let key = (stream_key(&row), stream);
+        let key = (row.labels.stream_key(), stream);
         let mut joiner = self.joiner.lock();
         let held_len = joiner.held_len(&key);
         self.may_have_partials.store(is_partial || !joiner.is_empty(), Ordering::Release);

@@ -1,12 +1,10 @@
 //! `stage.docker`, and what the stages for the log formats of container runtimes share.
 
 use std::fmt;
-use std::hash::BuildHasher as _;
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use go_compat::time::Layout;
-use hashbrown::DefaultHashBuilder;
 use jiff::tz::TimeZone;
 use serde::Deserializer as _;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
@@ -32,17 +30,6 @@ pub(super) fn substring<'a>(text: &Text<'a>, range: Range<usize>) -> Text<'a> {
         Text::Borrowed(text) => Text::Borrowed(&text[range]),
         Text::Owned(text) => Text::Owned(text[range].to_owned()),
     }
-}
-
-/// Hashes the row's current labels. Equal label sets have the same key, whichever changes produced them.
-pub(super) fn stream_key(row: &Row<'_>) -> u64 {
-    static HASHER: LazyLock<DefaultHashBuilder> = LazyLock::new(DefaultHashBuilder::default);
-    let changes = &row.labels.changes;
-    let is_changed = model::key_index::has_key(changes.as_slice());
-    let unchanged = row.labels.base.iter().filter(|(name, _)| !is_changed(name));
-    let changed =
-        changes.iter().map(|(name, value)| (&**name, &**value)).filter(|(_, value)| !value.is_empty());
-    unchanged.chain(changed).map(|label| HASHER.hash_one(label)).fold(0, u64::wrapping_add)
 }
 
 /// Parses Docker's JSON log format (content, stream and timestamp) and sets the `stream` label.

@@ -6,6 +6,7 @@ use model::logs::TENANT;
 use syntax::Block;
 
 use super::row::Row;
+use super::row_labels::KeptNames;
 use super::stage::Edit;
 
 syntax::text_enum! {
@@ -130,11 +131,17 @@ impl LabelKeep {
     fn check(&self) -> Result<(), String> {
         check_values(&self.values)
     }
+
+    pub(super) fn build(&self) -> LabelKeepStage {
+        LabelKeepStage(KeptNames::new(&self.values))
+    }
 }
 
-impl Edit for LabelKeep {
+pub(super) struct LabelKeepStage(KeptNames);
+
+impl Edit for LabelKeepStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        row.labels.retain(|name| self.values.iter().any(|kept_name| kept_name == name));
+        row.labels.keep_only(&self.0);
         true
     }
 }
@@ -200,6 +207,19 @@ mod tests {
                 .contains("label name must not be empty")
         );
         assert!(config_error("stage.label_drop { values = [] }").contains("must not be empty"));
+    }
+
+    #[test]
+    fn lines_of_a_stream_can_keep_different_labels() {
+        let stages = r#"
+            stage.match {
+                selector = `{app="a"} |= "x"`
+                stage.label_keep { values = ["other"] }
+            }
+            stage.static_labels { values = {b = "1"} }
+        "#;
+        let out = run(stages, &["x", "y", "x"]);
+        assert_eq!([0, 1, 2].map(|row| out.labels(row)), [r#"{b="1"}"#, r#"{app="a", b="1"}"#, r#"{b="1"}"#]);
     }
 
     #[test]

@@ -23,11 +23,13 @@ pub mod names;
 mod pattern;
 mod regex;
 mod row;
+mod row_labels;
 mod sampling;
 mod selector;
 mod stage;
 mod streams;
 mod template;
+mod template_data;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -37,6 +39,7 @@ mod timestamp;
 mod warning;
 mod windows;
 
+use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
 
 use component::{BuildError, Fanout, Flush, Receiver, Setup, Transform};
@@ -84,11 +87,15 @@ pub struct Exports {
     pub receiver: LogsReceiver,
 }
 
-fn to_rows<'a>(lines: Lines<'a>) -> impl Iterator<Item = Row<'a>> {
+/// `stream_keys` has a slot for each stream of the batch.
+fn to_rows<'a>(lines: Lines<'a>, stream_keys: &'a [OnceLock<u64>]) -> impl Iterator<Item = Row<'a>> {
     lines.entries.iter().filter_map(move |entry| {
         let labels = lines.streams.get(entry.stream as usize)?;
         let receipt = lines.receipt.for_stream(entry.stream);
-        Some(Row::new(entry.time, entry.line, labels, lines.metadata_of(entry), receipt))
+
+        let mut row = Row::new(entry.time, entry.line, labels, lines.metadata_of(entry), receipt);
+        row.labels.base_key = stream_keys.get(entry.stream as usize);
+        Some(row)
     })
 }
 
@@ -160,7 +167,7 @@ impl Transform for Process {
         Ok(Self {
             pipeline: Pipeline::new(&arguments.stage, &context)?,
             stage_names,
-            streams: LabelSetCache::default(),
+            streams: LabelSetCache::new(memory::budget()),
             id: setup.id().into(),
             last_tick: Mutex::new(Instant::now()),
             drops: DropReporter::new(setup.health()),
@@ -186,8 +193,9 @@ impl Transform for Process {
             return;
         }
 
+        let stream_keys = vec![OnceLock::new(); lines.streams.len()];
         let mut rows = Batch::new(&self.streams, lines.entries.len());
-        for mut row in to_rows(lines) {
+        for mut row in to_rows(lines, &stream_keys) {
             row.labels.changes = std::mem::take(&mut rows.spare_changes);
             self.pipeline.run(row, &mut |row| rows.push(row));
         }
@@ -195,9 +203,10 @@ impl Transform for Process {
     }
 
     fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+        let stream_keys = vec![OnceLock::new(); lines.streams.len()];
         let mut rows = Batch::new(&self.streams, lines.entries.len());
         let mut stages_passed = 0;
-        for row in to_rows(lines) {
+        for row in to_rows(lines, &stream_keys) {
             stages_passed = stages_passed.max(self.pipeline.trace(row, &mut |row| rows.push(row)));
         }
         rows.forward(next);

@@ -8,7 +8,6 @@ use parking_lot::Mutex;
 use reassembly::{HeldRecord, HeldRecords, ReleaseScope};
 use syntax::Block;
 
-use super::formats::stream_key;
 use super::regex::compile;
 use super::row::Row;
 use super::stage::{BuildContext, Stage};
@@ -91,7 +90,7 @@ fn take_lines(record: &mut HeldRecord<FirstLine>) -> Option<Row<'static>> {
 impl Stage for MultilineStage {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
         let is_first = self.first_line.is_match(&row.line);
-        let key = stream_key(&row);
+        let key = row.labels.stream_key();
         let mut completed = Vec::new();
         let mut records = self.pending.lock();
 

@@ -6,6 +6,8 @@ use model::key_index::{KeyIndex, has_key};
 use model::logs::Pairs;
 use model::{Labels, Receipt};
 
+use super::row_labels::RowLabels;
+
 /// A string that is borrowed from the batch or a stage's arguments, or produced by a stage.
 pub(super) type Text<'a> = Cow<'a, str>;
 
@@ -72,7 +74,7 @@ impl<'a> Row<'a> {
         Self {
             time,
             line: line.into(),
-            labels: RowLabels { base: Cow::Borrowed(labels), changes: Vec::new() },
+            labels: RowLabels::new(labels),
             values: Vec::new(),
             value_index: KeyIndex::default(),
             metadata,
@@ -122,14 +124,16 @@ impl<'a> Row<'a> {
 
     /// Copies the current labels into the extracted values. Every pipeline starts with this step.
     pub fn copy_labels_to_values(&mut self) {
-        if self.labels.changes.is_empty() && self.values.is_empty() {
-            return;
+        // `value` falls back to the original labels, so only shadowed and changed ones need a copy.
+        for (name, value) in &mut self.values {
+            if let Some(label) = self.labels.get(name) {
+                *value = Some(Value::Text(label));
+            }
         }
-        for (name, value) in self.labels.all() {
-            if self.labels.original(&name).as_ref() != Some(&value)
-                || self.value_index.position(self.values.as_slice(), &name).is_some()
-            {
-                self.set(name, Some(Value::Text(value)));
+
+        for (name, value) in &self.labels.changes {
+            if !value.is_empty() && self.labels.original(name).as_ref() != Some(value) {
+                self.value_index.upsert(&mut self.values, name.clone(), Some(Value::Text(value.clone())));
             }
         }
     }
@@ -140,15 +144,7 @@ impl<'a> Row<'a> {
         Row {
             time: self.time,
             line: owned(self.line),
-            labels: RowLabels {
-                base: Cow::Owned(self.labels.base.into_owned()),
-                changes: self
-                    .labels
-                    .changes
-                    .into_iter()
-                    .map(|(name, value)| (owned(name), owned(value)))
-                    .collect(),
-            },
+            labels: self.labels.into_owned(),
             values: self
                 .values
                 .into_iter()
@@ -217,95 +213,6 @@ impl<'a> Row<'a> {
 
 fn pair_bytes(pairs: &[(Text<'_>, Text<'_>)]) -> usize {
     size_of_val(pairs) + pairs.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
-}
-
-/// A row's original labels and the changes to them.
-#[derive(Clone)]
-pub(super) struct RowLabels<'a> {
-    pub base: Cow<'a, Labels>,
-    /// An empty value removes a label.
-    pub changes: Vec<(Text<'a>, Text<'a>)>,
-}
-
-impl<'a> RowLabels<'a> {
-    /// A cheap equality check, which may return false for equal label sets.
-    pub fn is_identical(&self, other: &Self) -> bool {
-        std::ptr::eq(&*self.base, &*other.base) && self.changes == other.changes
-    }
-
-    fn original(&self, name: &str) -> Option<Text<'a>> {
-        match &self.base {
-            Cow::Borrowed(labels) => labels.get(name).map(Cow::Borrowed),
-            Cow::Owned(labels) => labels.get(name).map(|value| value.to_owned().into()),
-        }
-    }
-
-    fn originals(&self) -> Vec<(Text<'a>, Text<'a>)> {
-        match &self.base {
-            Cow::Borrowed(labels) => labels.iter().map(|(name, value)| (name.into(), value.into())).collect(),
-            Cow::Owned(labels) => {
-                labels.iter().map(|(name, value)| (name.to_owned().into(), value.to_owned().into())).collect()
-            }
-        }
-    }
-
-    /// Returns the current value of a label.
-    pub fn get(&self, name: &str) -> Option<Text<'a>> {
-        match self.changes.iter().find(|(existing, _)| existing == name) {
-            Some((_, value)) => Some(value.clone()).filter(|value| !value.is_empty()),
-            None => self.original(name),
-        }
-    }
-
-    #[inline]
-    pub fn set(&mut self, name: impl Into<Text<'a>>, value: impl Into<Text<'a>>) {
-        let (name, value) = (name.into(), value.into());
-        match self.changes.iter_mut().find(|(existing, _)| *existing == name) {
-            Some((_, existing)) => *existing = value,
-            None => self.changes.push((name, value)),
-        }
-    }
-
-    pub fn remove(&mut self, name: impl Into<Text<'a>>) {
-        let name = name.into();
-        if self.get(&name).is_some() {
-            self.set(name, "");
-        }
-    }
-
-    /// Removes the labels for which `keep` returns false.
-    pub fn retain(&mut self, keep: impl Fn(&str) -> bool) {
-        let unchanged = self.unchanged();
-        for (_, value) in self.changes.iter_mut().filter(|(name, _)| !keep(name)) {
-            *value = Text::Borrowed("");
-        }
-        let removed = unchanged.into_iter().filter(|(name, _)| !keep(name));
-        self.changes.extend(removed.map(|(name, _)| (name, Text::Borrowed(""))));
-    }
-
-    /// Returns the original labels that no change overrides.
-    fn unchanged(&self) -> Vec<(Text<'a>, Text<'a>)> {
-        let is_changed = has_key(self.changes.as_slice());
-        let mut unchanged = self.originals();
-        unchanged.retain(|(name, _)| !is_changed(name));
-        unchanged
-    }
-
-    /// Returns all current labels.
-    pub fn all(&self) -> Vec<(Text<'a>, Text<'a>)> {
-        let mut all = self.unchanged();
-        all.extend(self.changes.iter().filter(|(_, value)| !value.is_empty()).cloned());
-        all
-    }
-
-    /// Builds the label set with the changes applied.
-    pub fn build(&self) -> Labels {
-        let mut labels = self.base.to_builder();
-        for (name, value) in &self.changes {
-            labels.set(name, value);
-        }
-        labels.build()
-    }
 }
 
 /// The receipts to acknowledge once the row is durable.

@@ -262,7 +262,7 @@ impl StageBlock {
             Self::Geoip(block) => Box::new(block.build(context)?),
             Self::Json(block) => Box::new(block.build(context)?),
             Self::LabelDrop(block) => Box::new(block.clone()),
-            Self::LabelKeep(block) => Box::new(block.clone()),
+            Self::LabelKeep(block) => Box::new(block.build()),
             Self::Labels(block) => Box::new(block.clone()),
             Self::Limit(block) => block.build(context)?,
             Self::Logfmt(block) => Box::new(block.build().map_err(BuildError::new)?),

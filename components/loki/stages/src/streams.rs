@@ -6,44 +6,103 @@ use std::hash::BuildHasher as _;
 use std::time::{Duration, Instant};
 
 use component::Fanout;
-use hashbrown::{DefaultHashBuilder, HashMap, HashTable};
+use hashbrown::{DefaultHashBuilder, HashMap, HashSet, HashTable};
+use memory::{Budget, CachePolicy, Charge, ChargeKind};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs, Pairs};
 use model::{Labels, Receipt};
 use parking_lot::Mutex;
 
-use super::row::{Origin, Row, RowLabels, Text};
+use super::row::{Origin, Row, Text};
+use super::row_labels::{KeptNamesId, RowLabels};
 
-/// The maximum number of cached label sets. A label that differs on every line would fill any cache.
-const MAX_CACHED: usize = 10_000;
+/// The cached label sets use at most this fraction of the memory limit. A label that differs on most lines
+/// would fill any cache.
+const CACHED_DIVISOR: usize = 16;
+/// The hashes of label sets that have been seen once use at most this fraction of the memory limit.
+const SEEN_DIVISOR: usize = 512;
+/// The estimated memory of a hash in the admission filter.
+const SEEN_BYTES: usize = 16;
+/// The estimated memory of the allocations and table slots of a cached label set, or of one of its labels.
+const OVERHEAD_BYTES: usize = 64;
 /// How often the cache is emptied, so that it does not keep the sets of deleted pods.
 const CLEAR_INTERVAL: Duration = Duration::from_secs(300);
-/// The number of slots for the hashes of label sets that have been seen once.
-const ADMISSION_SLOTS: usize = 4096;
 /// The number of recent label sets that a row is compared with before the cache lookup.
 const RECENT_LABEL_SETS: usize = 4;
 
 /// A cache of label sets, keyed by the original labels and the changes to them.
-#[derive(Default)]
 pub(super) struct LabelSetCache {
     cache: Mutex<Cache>,
     hasher: DefaultHashBuilder,
 }
 
-#[derive(Default)]
 struct Cache {
     cached: HashTable<CachedLabelSet>,
-    /// The admission filter. A set is cached the second time it is seen, so that those of quiet files do not
-    /// displace others.
-    seen: Vec<u32>,
+    cached_bytes: usize,
+    /// The admission filter. A set is cached the second time it is seen, so that those of single lines do not
+    /// fill the cache.
+    seen: HashSet<u64>,
     cleared_at: Option<Instant>,
+    budget: &'static Budget,
+    charge: Charge,
+}
+
+impl Cache {
+    /// Returns whether to cache a new label set. A full cache keeps its sets: streams are read in turn, so
+    /// each would be evicted before its next use.
+    fn admits(&mut self, hash: u64) -> bool {
+        if self.budget.cache_policy() != CachePolicy::Grow
+            || self.cached_bytes >= self.budget.share(CACHED_DIVISOR)
+        {
+            return false;
+        }
+        if self.seen.remove(&hash) {
+            return true;
+        }
+
+        if self.seen.len() * SEEN_BYTES < self.budget.share(SEEN_DIVISOR) {
+            self.seen.insert(hash);
+            self.update_charge();
+        }
+        false
+    }
+
+    fn insert(&mut self, entry: CachedLabelSet) {
+        self.cached_bytes += entry.memory_size();
+        self.cached.insert_unique(entry.hash, entry, |cached| cached.hash);
+        self.update_charge();
+    }
+
+    fn clear(&mut self) {
+        self.cached = HashTable::new();
+        self.cached_bytes = 0;
+        self.seen = HashSet::new();
+        self.update_charge();
+    }
+
+    fn update_charge(&mut self) {
+        self.charge.resize(self.cached_bytes + self.seen.len() * SEEN_BYTES);
+    }
 }
 
 struct CachedLabelSet {
     hash: u64,
     base: Labels,
+    kept: Option<KeptNamesId>,
     changes: Box<[(Box<str>, Box<str>)]>,
     labels: Labels,
+}
+
+impl CachedLabelSet {
+    /// Includes the original labels, which the entry keeps alive after their stream has ended.
+    fn memory_size(&self) -> usize {
+        let original: usize = self.base.iter().map(|(name, value)| name.len() + value.len()).sum();
+        let changed: usize =
+            self.changes.iter().map(|(name, value)| OVERHEAD_BYTES + name.len() + value.len()).sum();
+
+        // `labels` has a second copy of the changes.
+        size_of::<Self>() + OVERHEAD_BYTES + original + 2 * changed
+    }
 }
 
 /// The rows that have passed all stages. Only the output fields are kept, so that the next row reuses the
@@ -173,47 +232,59 @@ impl<'a> Batch<'a> {
 }
 
 impl LabelSetCache {
+    pub fn new(budget: &'static Budget) -> Self {
+        let cache = Cache {
+            cached: HashTable::new(),
+            cached_bytes: 0,
+            seen: HashSet::new(),
+            cleared_at: None,
+            budget,
+            charge: budget.charge(ChargeKind::Cache, 0),
+        };
+        Self { cache: Mutex::new(cache), hasher: DefaultHashBuilder::default() }
+    }
+
     /// Building the live sets again is cheaper than tracking the use of each.
     fn clear_if_due(&self, now: Instant) {
         let mut cache = self.cache.lock();
+        let must_yield = matches!(cache.budget.cache_policy(), CachePolicy::Shrink | CachePolicy::Clear);
 
-        if cache.cleared_at.is_none_or(|cleared_at| cleared_at + CLEAR_INTERVAL <= now) {
-            cache.cached = HashTable::new();
+        if must_yield || cache.cleared_at.is_none_or(|cleared_at| cleared_at + CLEAR_INTERVAL <= now) {
+            cache.clear();
             cache.cleared_at = Some(now);
         }
     }
 
     fn labels<'a>(&self, row: &'a RowLabels<'_>) -> Cow<'a, Labels> {
-        if row.changes.is_empty() {
+        let kept = row.kept_id();
+        if row.changes.is_empty() && kept.is_none() {
             return Cow::Borrowed(&row.base);
         }
-        let hash = self.hasher.hash_one((&*row.base, &row.changes));
-        let Cache { cached, seen, .. } = &mut *self.cache.lock();
+        let hash = self.hasher.hash_one((&*row.base, kept, &row.changes));
+        let mut cache = self.cache.lock();
         let is_same = |cached: &CachedLabelSet| {
             let changes = cached.changes.iter().map(|(name, value)| (&**name, &**value));
             cached.base == *row.base
+                && cached.kept == kept
                 && changes.eq(row.changes.iter().map(|(name, value)| (&**name, &**value)))
         };
-        if let Some(cached) = cached.find(hash, is_same) {
+        if let Some(cached) = cache.cached.find(hash, is_same) {
             return Cow::Owned(cached.labels.clone());
         }
         let labels = row.build();
-        seen.resize(ADMISSION_SLOTS, 0);
-        let hash_high_bits = (hash >> 32) as u32;
-        if std::mem::replace(&mut seen[hash as usize % ADMISSION_SLOTS], hash_high_bits) != hash_high_bits {
+        if !cache.admits(hash) {
             return Cow::Owned(labels);
         }
-        if cached.len() >= MAX_CACHED {
-            cached.clear();
-        }
+
         let changes = row.changes.iter().map(|(name, value)| (&**name, &**value));
         let entry = CachedLabelSet {
             hash,
             base: row.base.clone().into_owned(),
+            kept,
             changes: changes.map(|(name, value)| (name.into(), value.into())).collect(),
             labels: labels.clone(),
         };
-        cached.insert_unique(hash, entry, |cached| cached.hash);
+        cache.insert(entry);
         Cow::Owned(labels)
     }
 }
@@ -222,14 +293,44 @@ impl LabelSetCache {
 mod tests {
     use super::*;
 
+    /// Looks up one label set for each of `streams` streams, twice in turn. Returns the number of cached sets.
+    fn read_in_turn(cache: &LabelSetCache, streams: usize) -> usize {
+        let bases: Vec<Labels> =
+            (0..streams).map(|pod| [("pod", pod.to_string())].into_iter().collect()).collect();
+
+        for base in bases.iter().chain(&bases) {
+            let mut row = RowLabels::new(base);
+            row.set("stream", "stdout");
+            assert_eq!(cache.labels(&row).get("pod"), base.get("pod"));
+        }
+        cache.cache.lock().cached.len()
+    }
+
+    #[test]
+    fn cache_follows_the_streams_and_yields_to_the_budget() {
+        static BUDGET: Budget = Budget::new(1 << 30);
+        let (cache, now) = (LabelSetCache::new(&BUDGET), Instant::now());
+        cache.clear_if_due(now);
+
+        assert_eq!(read_in_turn(&cache, 20_000), 20_000);
+        assert!(BUDGET.charged(ChargeKind::Cache) > 0);
+
+        BUDGET.observe(BUDGET.limit());
+        cache.clear_if_due(now);
+        assert_eq!(read_in_turn(&cache, 10), 0);
+        assert_eq!(BUDGET.charged(ChargeKind::Cache), 0);
+    }
+
     #[test]
     fn label_sets_of_ended_streams_are_freed() {
-        let cache = LabelSetCache::default();
+        static BUDGET: Budget = Budget::new(1 << 30);
+        let cache = LabelSetCache::new(&BUDGET);
         let start = Instant::now();
         cache.clear_if_due(start);
 
         let base: Labels = [("pod", "deleted")].into_iter().collect();
-        let row = RowLabels { base: Cow::Borrowed(&base), changes: vec![("stream".into(), "stdout".into())] };
+        let mut row = RowLabels::new(&base);
+        row.set("stream", "stdout");
         for _ in 0..2 {
             assert_eq!(cache.labels(&row).get("stream"), Some("stdout"));
         }

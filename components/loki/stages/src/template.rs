@@ -13,6 +13,7 @@ use super::functions::{MissingArgument, functions, rewrite};
 use super::regex::compile_with_groups;
 use super::row::Row;
 use super::stage::{BuildContext, Edit};
+use super::template_data::UsedNames;
 use super::warning::Warning;
 
 /// The maximum number of `range` iterations, so that a template cannot stall the pipeline.
@@ -32,6 +33,10 @@ fn parse(text: &str, key: MissingKey, argument: MissingArgument) -> Result<gotmp
         template = template.add_parse_tree(&name, tree);
     }
     Ok(template)
+}
+
+fn used_names(template: &gotmpl::Template) -> UsedNames {
+    template.lookup(MAIN).map_or(UsedNames::All, UsedNames::of)
 }
 
 /// Executes the rewritten tree, which is only accessible by name. A blank template may have no named tree.
@@ -68,10 +73,13 @@ impl Template {
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<TemplateStage, BuildError> {
         let message = "stage.template failed and left its value unchanged; the debug log has the error";
+        let template =
+            parse(&self.template, MissingKey::default(), MissingArgument::Fail).map_err(BuildError::new)?;
+
         Ok(TemplateStage {
             source: self.source.clone(),
-            template: parse(&self.template, MissingKey::default(), MissingArgument::Fail)
-                .map_err(BuildError::new)?,
+            used_names: used_names(&template),
+            template,
             errors: context.template_errors("template", message)?,
         })
     }
@@ -80,15 +88,8 @@ impl Template {
 pub(super) struct TemplateStage {
     source: String,
     template: gotmpl::Template,
+    used_names: UsedNames,
     errors: Warning,
-}
-
-/// Converts the extracted values to template data.
-fn data(row: &Row<'_>) -> BTreeMap<Arc<str>, Data> {
-    let values = row.values().into_iter();
-    values
-        .filter_map(|(name, value)| Some((Arc::from(&*name), Data::String(Arc::from(&*value.text()?)))))
-        .collect()
 }
 
 /// The error can quote the line, which may contain a secret, so only the debug log has it.
@@ -99,11 +100,14 @@ fn report_template_error(errors: &Warning, error: &dyn std::fmt::Display) {
 
 impl Edit for TemplateStage {
     fn edit<'a>(&'a self, row: &mut Row<'a>) -> bool {
-        let mut data = data(row);
-        if let Some(value) = data.get(&*self.source).cloned() {
-            data.insert("Value".into(), value);
+        let mut data = self.used_names.data(row);
+        if let Some(value) = row.text(&self.source) {
+            data.insert("Value".into(), Data::String(Arc::from(&*value)));
         }
-        data.insert("Entry".into(), Data::String(Arc::from(&*row.line)));
+        if self.used_names.contains("Entry") {
+            data.insert("Entry".into(), Data::String(Arc::from(&*row.line)));
+        }
+
         match execute(&self.template, data) {
             Ok(text) if text.is_empty() => row.remove_value(&self.source),
             Ok(text) => row.extract(&self.source, text),
@@ -147,6 +151,8 @@ impl Replace {
         if let Ok(hir) = regex_syntax::parse(regex.as_str()) {
             count_nested_groups(&hir, &mut nested_counts);
         }
+        let template = self.parse_replacement().map_err(BuildError::new)?;
+
         Ok(ReplaceStage {
             regex,
             nested_counts,
@@ -154,7 +160,8 @@ impl Replace {
             source: Some(self.source.clone()).filter(|source| !source.is_empty()),
             is_literal: !self.replace.contains("{{"),
             text: self.replace.clone(),
-            template: self.parse_replacement().map_err(BuildError::new)?,
+            used_names: used_names(&template),
+            template,
             errors: context.template_errors("replace", message)?,
         })
     }
@@ -182,6 +189,7 @@ pub(super) struct ReplaceStage {
     is_literal: bool,
     text: String,
     template: gotmpl::Template,
+    used_names: UsedNames,
     errors: Warning,
 }
 
@@ -208,7 +216,7 @@ type ReplaceOutput<'s> = (String, Vec<(&'s String, String)>);
 
 impl ReplaceStage {
     fn replace_groups(&self, input: &str, row: &Row<'_>) -> Option<ReplaceOutput<'_>> {
-        let mut data = if self.is_literal { BTreeMap::new() } else { data(row) };
+        let mut data = if self.is_literal { BTreeMap::new() } else { self.used_names.data(row) };
         let (mut text, mut copied_until) = (String::with_capacity(input.len()), 0);
         let mut named_groups = Vec::new();
         for (match_index, captures) in self.regex.captures_iter(input).enumerate() {
@@ -244,6 +252,9 @@ impl ReplaceStage {
 
 #[cfg(test)]
 mod tests {
+    use model::{Labels, Receipt};
+
+    use super::*;
     use crate::testing::{config_error, run};
 
     fn render(template: &str, line: &str) -> String {
@@ -252,6 +263,31 @@ mod tests {
             syntax::quoted(template)
         );
         run(&stages, &[line]).lines().remove(0)
+    }
+
+    #[test]
+    fn template_gets_only_the_values_that_it_can_read() {
+        let labels: Labels = [("a", "1"), ("b", "2"), ("c", "3"), ("d", "4")].into_iter().collect();
+        let receipt = Receipt::default();
+        let row = Row::new(0, "", &labels, &[], &receipt);
+
+        for (text, count) in [
+            ("{{ .a | ToUpper }}{{ .missing }}", 1),
+            ("{{ if eq .a .b }}x{{ else }}{{ (.c) }}{{ end }}", 3),
+            ("{{ with .a }}{{ $.b }}{{ end }}", 2),
+            ("{{ $x := .a }}{{ $x }}{{ (dict `k` .b).k }}", 2),
+            ("{{ toJson . }}", 4),
+            ("{{ index $ `d` }}", 4),
+            ("{{ $all := . }}{{ $all.c }}", 4),
+            ("{{ define `t` }}{{ .d }}{{ end }}{{ template `t` . }}", 4),
+        ] {
+            let template = parse(text, MissingKey::default(), MissingArgument::Fail).unwrap();
+            let data = used_names(&template).data(&row);
+            assert_eq!(data.len(), count, "{text}");
+
+            let expected = execute(&template, UsedNames::All.data(&row)).unwrap();
+            assert_eq!(execute(&template, data).unwrap(), expected, "{text}");
+        }
     }
 
     #[test]

@@ -10,7 +10,6 @@ use jiff::tz::TimeZone;
 use parking_lot::Mutex;
 use syntax::Block;
 
-use super::formats::stream_key;
 use super::row::Row;
 use super::stage::Edit;
 use crate::now;
@@ -303,7 +302,7 @@ impl Edit for TimestampStage {
             row.time = parsed.unwrap_or(row.time);
             return true;
         }
-        let key = stream_key(row);
+        let key = row.labels.stream_key();
         let mut streams = self.last_by_stream.lock();
         let last_by_stream = streams.get(&key).copied();
         let entry = match (parsed, last_by_stream) {
