@@ -21,6 +21,8 @@ use crate::{Consumer, Exports, names};
 type LogsReceiver = Receiver<Logs>;
 /// Attributes as key-value pairs.
 type Attributes<'a> = Vec<(Cow<'a, str>, Value<'a>)>;
+/// The attributes that become labels, by their original names.
+type Promoted = Vec<(String, String)>;
 
 /// Hint attributes that control the conversion. They never appear in the log line.
 const ATTRIBUTE_LABELS: &str = "loki.attribute.labels";
@@ -101,6 +103,34 @@ struct EntryBatch {
     bytes: usize,
     streams: Vec<Labels>,
     stream_ids: HashMap<Labels, u32>,
+    /// What the records of the current scope share, by their format and the labels that they add. Each entry
+    /// belongs to a line of this batch, so `BATCH_BYTES` also bounds the rendered text.
+    shared: HashMap<(LineFormat, Promoted), SharedParts>,
+}
+
+/// The format of a line, which the hint `loki.format` selects.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum LineFormat {
+    Json,
+    Logfmt,
+    Raw,
+}
+
+impl LineFormat {
+    fn from_hint(attributes: &Attributes<'_>) -> Option<Self> {
+        Some(match &*find(attributes, FORMAT)?.to_text() {
+            "raw" => Self::Raw,
+            "logfmt" => Self::Logfmt,
+            _ => Self::Json,
+        })
+    }
+}
+
+/// The parts of an entry that are equal for similar records of a scope.
+struct SharedParts {
+    stream: u32,
+    /// The end of the line: the rendered resource and scope.
+    suffix: String,
 }
 
 impl EntryBatch {
@@ -111,6 +141,8 @@ impl EntryBatch {
             let resource = Resource::new(group.resource().attributes().to_vec());
             for group in group.scopes() {
                 let scope = NamedScope::new(&group.scope());
+                batch.shared.clear();
+
                 for record in group.log_records() {
                     batch.add(&record, &resource, scope.as_ref());
                     if batch.bytes >= BATCH_BYTES {
@@ -129,7 +161,8 @@ impl EntryBatch {
         if has_severity && !attributes.iter().any(|(key, _)| key == "level") {
             attributes.push(("level".into(), severity.name().unwrap_or_default().into()));
         }
-        let mut promoted = resource.promoted.clone();
+
+        let mut promoted = Promoted::new();
         promote(find(&attributes, RESOURCE_LABELS), &resource.attributes, &mut promoted);
         promote(find(&attributes, ATTRIBUTE_LABELS), &attributes, &mut promoted);
         if has_severity {
@@ -138,29 +171,23 @@ impl EntryBatch {
         if !resource.has_tenant {
             promote(find(&attributes, TENANT_HINT), &attributes, &mut promoted);
         }
-        let format = [&resource.attributes, &attributes]
-            .into_iter()
-            .find_map(|attributes| find(attributes, FORMAT))
-            .map(Value::to_text);
-        let (is_raw, is_logfmt) = (format.as_deref() == Some("raw"), format.as_deref() == Some("logfmt"));
-        let stays_in_line = |(key, _): &(Cow<'_, str>, Value<'_>)| {
-            !HINTS.contains(&&**key) && !promoted.iter().any(|(name, _)| name == key)
+
+        let format =
+            resource.format.or_else(|| LineFormat::from_hint(&attributes)).unwrap_or(LineFormat::Json);
+        attributes.retain(|(key, _)| resource.stays_in_line(key, &promoted));
+
+        let key = (format, promoted);
+        let (stream, line) = match self.shared.get(&key) {
+            Some(shared) => (shared.stream, format_line(format, record, &attributes, &shared.suffix)),
+            None => {
+                let stream = self.stream(resource.labels(&key.1));
+                let suffix = resource.line_suffix(format, &key.1, scope);
+                let line = format_line(format, record, &attributes, &suffix);
+                self.shared.insert(key, SharedParts { stream, suffix });
+                (stream, line)
+            }
         };
-        attributes.retain(stays_in_line);
-        let resource_attributes =
-            resource.attributes.iter().filter(|pair| stays_in_line(pair)).cloned().collect::<Vec<_>>();
-        let line = if is_raw {
-            record.body().unwrap_or_default().to_text().into_owned()
-        } else if is_logfmt {
-            logfmt(record, &attributes, &resource_attributes, scope)
-        } else {
-            json(record, &attributes, &resource_attributes, scope)
-        };
-        let mut labels = LabelsBuilder::default();
-        for (name, value) in &promoted {
-            labels.set(&names::label(name), value);
-        }
-        let stream = self.stream(labels.build());
+
         self.bytes += size_of::<Entry<'_>>() + line.len();
         self.lines.push((time(record), line, stream));
     }
@@ -190,8 +217,10 @@ impl EntryBatch {
 struct Resource<'a> {
     attributes: Attributes<'a>,
     /// Labels that depend only on the resource.
-    promoted: Vec<(String, String)>,
+    promoted: Promoted,
     has_tenant: bool,
+    /// Overrides the hints of the records.
+    format: Option<LineFormat>,
 }
 
 impl<'a> Resource<'a> {
@@ -212,7 +241,61 @@ impl<'a> Resource<'a> {
         promote(find(&attributes, RESOURCE_LABELS), &attributes, &mut promoted);
         let has_tenant = find(&attributes, TENANT_HINT).is_some();
         promote(find(&attributes, TENANT_HINT), &attributes, &mut promoted);
-        Self { attributes, promoted, has_tenant }
+        let format = LineFormat::from_hint(&attributes);
+        Self { attributes, promoted, has_tenant, format }
+    }
+
+    /// Returns whether an attribute is neither a hint nor a label. `added` has the labels that a record adds.
+    fn stays_in_line(&self, key: &str, added: &[(String, String)]) -> bool {
+        !HINTS.contains(&key) && !self.promoted.iter().chain(added).any(|(name, _)| name == key)
+    }
+
+    fn labels(&self, added: &[(String, String)]) -> Labels {
+        // Different attributes can have the same label name, so an overridden one must keep its position.
+        let mut promoted = self.promoted.clone();
+        for (name, value) in added {
+            set(&mut promoted, name, value.clone());
+        }
+
+        let mut labels = LabelsBuilder::default();
+        for (name, value) in &promoted {
+            labels.set(&names::label(name), value);
+        }
+        labels.build()
+    }
+
+    /// Renders the resource and the scope, without a leading separator.
+    fn line_suffix(
+        &self,
+        format: LineFormat,
+        added: &[(String, String)],
+        scope: Option<&NamedScope<'_>>,
+    ) -> String {
+        let remaining = self.attributes.iter().filter(|(key, _)| self.stays_in_line(key, added));
+        let mut out = String::new();
+
+        match format {
+            LineFormat::Raw => {}
+            LineFormat::Logfmt => {
+                remaining.for_each(|(key, value)| flatten(&format!("resource_{key}"), value, &mut out));
+                if let Some(scope) = scope {
+                    scope.write_logfmt(&mut out);
+                }
+            }
+            LineFormat::Json => {
+                let remaining: Attributes<'_> = remaining.cloned().collect();
+                if !remaining.is_empty() {
+                    out.push_str(r#""resources":"#);
+                    json_object(&remaining, &mut out);
+                }
+                if let Some(scope) = scope {
+                    out.push_str(if out.is_empty() { "" } else { "," });
+                    out.push_str(r#""instrumentation_scope":"#);
+                    scope.write_json(&mut out);
+                }
+            }
+        }
+        out
     }
 }
 
@@ -302,14 +385,23 @@ fn time(record: &LogRecord<'_>) -> i64 {
     record.effective_time().unwrap_or_else(otlp::now) as i64
 }
 
-/// Formats a record as a JSON object.
-fn json(
+/// Formats a record. `suffix` comes from [`Resource::line_suffix`].
+fn format_line(
+    format: LineFormat,
     record: &LogRecord<'_>,
     attributes: &Attributes<'_>,
-    resource: &Attributes<'_>,
-    scope: Option<&NamedScope<'_>>,
+    suffix: &str,
 ) -> String {
-    let mut out = String::with_capacity(256);
+    match format {
+        LineFormat::Json => json(record, attributes, suffix),
+        LineFormat::Logfmt => logfmt(record, attributes, suffix),
+        LineFormat::Raw => record.body().unwrap_or_default().to_text().into_owned(),
+    }
+}
+
+/// Formats a record as a JSON object.
+fn json(record: &LogRecord<'_>, attributes: &Attributes<'_>, suffix: &str) -> String {
+    let mut out = String::with_capacity(256 + suffix.len());
     let key = |name: &str, out: &mut String| {
         out.push(if out.is_empty() { '{' } else { ',' });
         json_text(name, out);
@@ -330,26 +422,19 @@ fn json(
         key("flags", &mut out);
         out.push_str(&flags.to_string());
     }
-    for (name, pairs) in [("attributes", attributes), ("resources", resource)] {
-        if !pairs.is_empty() {
-            key(name, &mut out);
-            json_object(pairs, &mut out);
-        }
+    if !attributes.is_empty() {
+        key("attributes", &mut out);
+        json_object(attributes, &mut out);
     }
-    if let Some(scope) = scope {
-        key("instrumentation_scope", &mut out);
-        scope.write_json(&mut out);
+    if !suffix.is_empty() {
+        out.push(if out.is_empty() { '{' } else { ',' });
+        out.push_str(suffix);
     }
     if out.is_empty() { "{}".to_owned() } else { out + "}" }
 }
 
 /// Formats a record as logfmt.
-fn logfmt(
-    record: &LogRecord<'_>,
-    attributes: &Attributes<'_>,
-    resource: &Attributes<'_>,
-    scope: Option<&NamedScope<'_>>,
-) -> String {
+fn logfmt(record: &LogRecord<'_>, attributes: &Attributes<'_>, suffix: &str) -> String {
     let mut out = String::new();
     match record.body().unwrap_or_default() {
         // A body that already looks like logfmt is kept unchanged.
@@ -374,11 +459,10 @@ fn logfmt(
         }
     }
     attributes.iter().for_each(|(key, value)| flatten(&format!("attribute_{key}"), value, &mut out));
-    resource.iter().for_each(|(key, value)| flatten(&format!("resource_{key}"), value, &mut out));
-    if let Some(scope) = scope {
-        scope.write_logfmt(&mut out);
+    if !out.is_empty() && !suffix.is_empty() {
+        out.push(' ');
     }
-    out
+    out + suffix
 }
 
 /// Flattens maps and lists into several pairs.
@@ -441,6 +525,51 @@ mod tests {
             batch = converted
         });
         (batch.streams[0].to_string(), batch.lines[0].1.clone())
+    }
+
+    /// Converts records of one resource and scope. Returns their labels and lines, and how often the resource
+    /// was rendered.
+    fn convert_group(records: &[Vec<types::KeyValue>]) -> (Vec<(String, String)>, usize) {
+        let record = |attributes: &Vec<types::KeyValue>| types::LogRecord {
+            attributes: attributes.clone(),
+            ..Default::default()
+        };
+        let scope =
+            types::ScopeLogs { log_records: records.iter().map(record).collect(), ..Default::default() };
+        let attributes = pairs(&[("service.name", "shop"), ("host", "a")]);
+        let resource = Some(types::Resource { attributes, ..Default::default() });
+        let logs = types::ResourceLogs { resource, scope_logs: vec![scope], ..Default::default() };
+        let bytes = types::Logs { resource_logs: vec![logs] }.encode_to_vec().into();
+
+        let mut batch = EntryBatch::default();
+        let part = Part { bytes, items: records.len(), ..Part::default() };
+        EntryBatch::for_each_batch(part, &mut |converted| batch = converted);
+
+        let entries = batch
+            .lines
+            .iter()
+            .map(|(_, line, stream)| (batch.streams[*stream as usize].to_string(), line.clone()));
+        (entries.collect(), batch.shared.len())
+    }
+
+    #[test]
+    fn records_of_a_group_share_the_resource_and_equal_single_records() {
+        let records = [
+            pairs(&[]),
+            pairs(&[("k", "1")]),
+            pairs(&[("loki.format", "logfmt")]),
+            pairs(&[("loki.format", "logfmt"), ("k", "1")]),
+            pairs(&[("loki.resource.labels", "host")]),
+            pairs(&[("loki.attribute.labels", "job"), ("job", "x")]),
+            pairs(&[("loki.attribute.labels", "job"), ("job", "y")]),
+            pairs(&[("k", "2")]),
+        ];
+        let expected: Vec<(String, String)> =
+            records.chunks(1).flat_map(|record| convert_group(record).0).collect();
+
+        assert_eq!(expected[0].1, r#"{"resources":{"host":"a","service.name":"shop"}}"#);
+        assert_eq!(expected[2].1, "resource_service.name=shop resource_host=a");
+        assert_eq!(convert_group(&records), (expected, 5));
     }
 
     #[test]
