@@ -338,6 +338,12 @@ impl Cluster {
         self.shared.node.status.peers_changed(known).await;
     }
 
+    /// Waits until [`Self::peers`] lists another node, in any state. Unlike [`Self::peers_changed`], which
+    /// returns at least once per second, it does not wake the task while this node is alone.
+    pub async fn wait_for_peer(&self) {
+        self.shared.node.status.wait_for_peer().await;
+    }
+
     /// Returns the nodes that this node saw being lost within the last hour and that have not returned or
     /// left since. A node that returns stays in this list until it is among the [`Self::peers`].
     #[must_use]

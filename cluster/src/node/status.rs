@@ -43,6 +43,8 @@ const NO_QUORUM: &str = "this node cannot reach a majority of the cluster and is
 /// The status that the node last published. Reading it does not wait for the node.
 pub(super) struct Status {
     peers: watch::Sender<Arc<Vec<Peer>>>,
+    /// Whether `peers` lists another node. The list is replaced every second, and this only when it changes.
+    has_peer: watch::Sender<bool>,
     problem: ArcSwapOption<ClassifiedError>,
     lost: LostNodes,
     merged_at: Mutex<Option<SystemTime>>,
@@ -56,6 +58,7 @@ impl Status {
         let (join_events, first_reader) = broadcast::channel(JOIN_EVENTS);
         Self {
             peers: watch::Sender::new(Arc::new(vec![Peer::local(me)])),
+            has_peer: watch::Sender::new(false),
             problem: ArcSwapOption::empty(),
             lost: LostNodes::default(),
             merged_at: Mutex::default(),
@@ -71,8 +74,12 @@ impl Status {
             StatusUpdate::Join(event) => drop(self.join_events.send(event)),
             StatusUpdate::Problem(problem) => self.problem.store(problem.map(Arc::new)),
             StatusUpdate::Peers(peers) => {
+                let has_peer = peers.iter().any(|peer| !peer.is_self);
                 self.peers.send_replace(Arc::new(peers));
                 self.lost.remove_returned(&self.peers());
+
+                // Last, so that a task that wakes up finds the peer in the list.
+                self.has_peer.send_if_modified(|known| std::mem::replace(known, has_peer) != has_peer);
             }
             StatusUpdate::Member(change) => {
                 self.record_merge(&change);
@@ -104,6 +111,11 @@ impl Status {
     pub(super) async fn peers_changed(&self, known: &Arc<Vec<Peer>>) {
         // This fails only without a sender, and `self` has one.
         let _ = self.peers.subscribe().wait_for(|peers| !Arc::ptr_eq(peers, known)).await;
+    }
+
+    pub(super) async fn wait_for_peer(&self) {
+        // This fails only without a sender, and `self` has one.
+        let _ = self.has_peer.subscribe().wait_for(|has_peer| *has_peer).await;
     }
 
     pub(super) fn problem(&self) -> Option<Arc<ClassifiedError>> {

@@ -16,6 +16,7 @@ use cluster::{Cluster, RequestError};
 use component::{Setup, StateCharge, StateLimit};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -78,6 +79,8 @@ pub(crate) struct Copies {
     state_limit: OnceLock<Option<StateLimit>>,
     /// The pieces of each sender by index.
     held: Mutex<HashMap<ProcessId, BTreeMap<u32, Piece>>>,
+    /// Is notified when a sender is added to an empty `held`.
+    first_sender_added: Notify,
 }
 
 impl Copies {
@@ -89,6 +92,7 @@ impl Copies {
             setup: setup.clone(),
             state_limit: OnceLock::new(),
             held: Mutex::default(),
+            first_sender_added: Notify::new(),
         });
 
         let weak = Arc::downgrade(&copies);
@@ -100,6 +104,18 @@ impl Copies {
         copies
     }
 
+    /// Waits until this node holds a copy. A deleted one counts until the next [`Self::expire`]. Only one
+    /// task may wait.
+    pub(crate) async fn wait_for_copy(&self) {
+        while self.is_empty() {
+            self.first_sender_added.notified().await;
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.held.lock().is_empty()
+    }
+
     /// Returns the pieces of all copies.
     pub(crate) fn pieces(&self) -> Vec<Bytes> {
         self.held.lock().values().flat_map(BTreeMap::values).map(|piece| piece.content.clone()).collect()
@@ -107,7 +123,7 @@ impl Copies {
 
     /// Returns the pieces of the processes that are no longer members.
     pub(crate) fn pieces_of_lost_peers(&self) -> Vec<(ProcessId, Vec<Bytes>)> {
-        if self.held.lock().is_empty() {
+        if self.is_empty() {
             return Vec::new();
         }
 
@@ -147,6 +163,11 @@ impl Copies {
         let sender = processes.into_iter().find(|process| process.name.as_bytes() == name)?;
 
         let mut held = self.held.lock();
+        if held.is_empty() {
+            // The waiting task needs the lock, so it sees the new entry.
+            self.first_sender_added.notify_one();
+        }
+
         let pieces = held.entry(sender).or_default();
         pieces.retain(|other, _| *other < count);
         if index >= count {

@@ -12,24 +12,30 @@ use tokio::time::sleep;
 
 use super::*;
 
-fn addr(number: u8) -> SocketAddr {
+pub(super) fn addr(number: u8) -> SocketAddr {
     SocketAddr::from(([10, 0, 0, number], 1))
+}
+
+pub(super) fn virtual_clock() -> Clock {
+    Clock::virtual_from(Duration::from_secs(1_700_000_000))
+}
+
+/// Starts one of three nodes that join each other.
+pub(super) fn start_node(network: &Network, clock: &Clock, number: u8) -> Cluster {
+    let config = Config::new(format!("node-{number}").as_str(), addr(number));
+    let config = config.joining(["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"]).unwrap();
+
+    let registry = prometheus::Registry::new();
+    let runtime = tokio::runtime::Handle::current();
+    let cluster = Cluster::start_in_memory(config, network, clock.clone(), &registry, &runtime).unwrap();
+    cluster.participate();
+    cluster
 }
 
 /// Forms a cluster under paused time.
 pub(crate) async fn three_nodes(network: &Network) -> [Cluster; 3] {
-    let clock = Clock::virtual_from(Duration::from_secs(1_700_000_000));
-
-    let nodes = [1, 2, 3].map(|number| {
-        let config = Config::new(format!("node-{number}").as_str(), addr(number));
-        let config = config.joining(["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"]).unwrap();
-
-        let registry = prometheus::Registry::new();
-        let runtime = tokio::runtime::Handle::current();
-        let cluster = Cluster::start_in_memory(config, network, clock.clone(), &registry, &runtime).unwrap();
-        cluster.participate();
-        cluster
-    });
+    let clock = virtual_clock();
+    let nodes = [1, 2, 3].map(|number| start_node(network, &clock, number));
 
     sleep(Duration::from_secs(30)).await;
     nodes

@@ -47,9 +47,11 @@ async fn encode_own_series(limiter: &Arc<Limiter>) -> Vec<Bytes> {
 /// The copy of a lost peer applies until it expires. By then, the holder of its backup lists its series.
 async fn apply_copies(copies: &Copies, limiter: &Limiter) {
     loop {
-        tokio::time::sleep(REFRESH_INTERVAL).await;
+        copies.wait_for_copy().await;
 
         copies.expire();
         limiter.set_peer_series(PeerSeries::new(copies.pieces()));
+
+        tokio::time::sleep(REFRESH_INTERVAL).await;
     }
 }

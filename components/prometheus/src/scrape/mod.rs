@@ -15,10 +15,10 @@ mod local_exporters;
 mod operator_settings;
 mod ownership;
 mod replica;
+mod ticks;
 mod unreached;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use component::{
@@ -44,9 +44,7 @@ pub use self::{handover_order::fuzz as fuzz_handover_order, identity::fuzz as fu
 pub use crate::downstream_state::fuzz as fuzz_downstream_state;
 
 use replica::Replica;
-
-/// How often health is updated from the targets' state.
-const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
+use ticks::{Ticks, Workload};
 
 /// The component's state.
 pub struct Scrape {
@@ -108,19 +106,25 @@ impl Component for Scrape {
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
-        let mut ticks = tokio::time::interval(HEALTH_INTERVAL);
+        let mut ticks = Ticks::new();
         let stop = loop {
             tokio::select! {
                 event = context.next() => match event {
-                    Event::Update(arguments) => self.update(arguments, context.setup()).await,
+                    Event::Update(arguments) => {
+                        ticks.wake();
+                        self.update(arguments, context.setup()).await;
+                    }
                     Event::Debug(reply) => reply.send(&self.debug_info(context.setup())),
                     Event::Stop(stop) => {
                         context.setup().release_resources();
                         break stop;
                     }
                 },
-                (rank, event) = replica::next_claim_event(&mut self.replicas) => self.replicas[rank].handle_events(event),
-                _ = ticks.tick() => self.tick(context.setup()),
+                (rank, event) = replica::next_claim_event(&mut self.replicas) => {
+                    ticks.wake();
+                    self.replicas[rank].handle_events(event);
+                }
+                () = ticks.next() => ticks.record(self.tick(context.setup())),
             }
         };
         self.shutdown(stop).await;
@@ -200,7 +204,7 @@ impl Scrape {
         Ok(())
     }
 
-    fn tick(&mut self, setup: &Setup) {
+    fn tick(&mut self, setup: &Setup) -> Workload {
         if self.allowance.is_outdated(&self.arguments, setup) {
             self.apply_targets(setup);
         }
@@ -213,6 +217,10 @@ impl Scrape {
         for (replica, overview) in self.replicas.iter().zip(&overviews) {
             replica.engine.compact_after_spike(overview);
         }
+
+        let is_empty = self.arguments.targets.0.is_empty()
+            && overviews.iter().all(|overview| overview.owned == 0 && overview.leaving == 0);
+        if is_empty { Workload::Empty } else { Workload::Targets }
     }
 
     fn debug_info(&self, setup: &Setup) -> debug::DebugInfo {

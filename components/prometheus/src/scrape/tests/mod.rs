@@ -9,6 +9,7 @@ mod rollout;
 mod timestamps;
 
 use std::path::Path;
+use std::time::Duration;
 
 use cluster::{Clock, Cluster, Config, memory::Network};
 use component::{MetricsReceiver, Services, Target};

@@ -36,7 +36,7 @@ use crate::handover::Handover;
 use crate::slots::SlotNumber;
 use crate::target::Target;
 
-/// The longest sleep: the wall clock may be slewed meanwhile, or jump.
+/// The longest sleep of a driver that is not idle: the wall clock may be slewed meanwhile, or jump.
 const MAX_SLEEP_MS: i64 = 1000;
 
 /// The maximum delay of the staleness markers for a removed target. In a cluster, it is also how long another
@@ -107,12 +107,19 @@ impl Driver {
         let shared = self.shared.clone();
         while self.stopping.is_none() || !self.running.is_empty() {
             let wakeup = self.next_wakeup();
+            let is_idle = self.is_idle();
+            if is_idle {
+                // Nothing depends on earlier readings. A jump during the sleep must not rewind the keys that
+                // arrive after it.
+                self.latest_ms.set(None);
+            }
+
             tokio::select! {
                 () = shared.inbox.notified() => self.process_commands(),
                 Some(result) = self.running.join_next_with_id(), if !self.running.is_empty() => {
                     self.on_scrape_finished(result);
                 }
-                () = tokio::time::sleep_until(wakeup) => {}
+                () = tokio::time::sleep_until(wakeup), if !is_idle => {}
             }
             self.resolve_deferred();
             self.start_due_scrapes();
@@ -157,6 +164,15 @@ impl Driver {
             self.next_resolve = now + RESOLVE_INTERVAL;
             self.shared.deferred.resolve_pending(&self.shared);
         }
+    }
+
+    /// Returns whether only a command can create work, so that the driver needs no timer.
+    fn is_idle(&self) -> bool {
+        self.entries.is_empty()
+            && self.first_unscraped_slot.is_empty()
+            && self.schedule.next_due().is_none()
+            && self.running.is_empty()
+            && self.shared.deferred.is_empty()
     }
 
     fn next_wakeup(&self) -> Instant {

@@ -34,3 +34,20 @@ async fn previous_owner_with_wrong_clock_does_not_block_target() {
     new_owner.advance_to(13.0).await;
     assert_eq!(new_owner.take_samples(), ["a @12.5 1", "up @12.5 1"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn job_without_targets_sleeps_through_a_clock_jump_and_scrapes_a_new_target_on_time() {
+    let harness = Harness::new(config(), |_| respond("a 1\n"));
+    harness.clock.offset.store(3_600_000, Ordering::Relaxed);
+    harness.engine.set_targets(Vec::new());
+    harness.advance_to(5.0).await;
+
+    let readings = harness.clock.readings.load(Ordering::Relaxed);
+    harness.clock.offset.store(0, Ordering::Relaxed);
+    harness.advance_to(600.0).await;
+    assert_eq!(harness.clock.readings.load(Ordering::Relaxed), readings);
+
+    harness.engine.set_targets(vec![target("t")]);
+    harness.advance_to(605.0).await;
+    assert_eq!(harness.take_samples(), ["a @602.5 1", "up @602.5 1"]);
+}

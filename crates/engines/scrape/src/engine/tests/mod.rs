@@ -125,10 +125,13 @@ impl Transport for MockTransport {
 struct TestClock {
     start: Instant,
     offset: AtomicI64,
+    /// How often the clock was read. The driver reads it whenever it wakes up.
+    readings: AtomicI64,
 }
 
 impl Clock for TestClock {
     fn now_ms(&self) -> i64 {
+        self.readings.fetch_add(1, Ordering::Relaxed);
         EPOCH + self.start.elapsed().as_millis() as i64 + self.offset.load(Ordering::Relaxed)
     }
 }
@@ -196,7 +199,11 @@ fn config() -> Config {
 impl Harness {
     fn new(config: Config, handler: impl FnMut(&Request<Incoming>) -> MockResponse + Send + 'static) -> Self {
         let sink = Arc::new(MockQueue::default());
-        let clock = Arc::new(TestClock { start: Instant::now(), offset: AtomicI64::new(0) });
+        let clock = Arc::new(TestClock {
+            start: Instant::now(),
+            offset: AtomicI64::new(0),
+            readings: AtomicI64::new(0),
+        });
         let slots = Arc::new(QuarterPhaseSlots::default());
         let deps = Dependencies {
             sink: sink.clone(),

@@ -4,6 +4,9 @@
 //! when the admissions do not fit into a handover. A new owner fetches them before its first scrape. A node
 //! also offers its waiting ones, because it can be down or unreachable at that time.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,9 +22,10 @@ use super::copies::{Audience, Copies, CopySender};
 use super::record::{self, Record, decode_ids, encode_id};
 use super::{Admissions, Destination, restore_all};
 
-/// How often a node looks for lost peers. It must notice a loss before the leader divides the budgets again.
+/// How often a node that holds a backup looks for lost peers. It must notice a loss before the leader divides
+/// the budgets again.
 const LOSS_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How often a node looks for the owners of its waiting sources.
+/// How often a node with peers looks for the owners of its waiting sources.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The requests between the nodes that have one limit.
@@ -71,9 +75,7 @@ impl Recovery {
         member.respond_to(Request::Fetch, Member::find_records);
         member.respond_to(Request::Series, Member::accept_records);
 
-        Some(Self(attribution::spawn(async move {
-            tokio::join!(member.send_backups(), member.restore_lost_peers(), member.offer_waiting());
-        })))
+        Some(Self(attribution::spawn(async move { member.run().await })))
     }
 }
 
@@ -91,6 +93,11 @@ struct Member {
 }
 
 impl Member {
+    /// Runs until it is dropped. Every scrape job has a member, so it uses no timer on a node that is alone.
+    async fn run(&self) {
+        tokio::join!(self.send_backups(), self.restore_lost_peers(), self.offer_waiting());
+    }
+
     fn respond_to(self: &Arc<Self>, request: Request, respond: fn(&Self, &Bytes) -> Option<Bytes>) {
         let weak = Arc::downgrade(self);
         respond_blocking(&self.cluster, &request.kind(&self.name), move |body| {
@@ -126,6 +133,8 @@ impl Member {
         let mut sender = CopySender::new(&self.backups, Audience::Successor);
 
         loop {
+            self.cluster.wait_for_peer().await;
+
             let interval = sender.replace(&self.backup().await).await;
             tokio::time::sleep(interval).await;
         }
@@ -144,6 +153,7 @@ impl Member {
     /// A peer that left gracefully is restored too, because its handovers can lack series.
     async fn restore_lost_peers(&self) {
         loop {
+            self.backups.wait_for_copy().await;
             tokio::time::sleep(LOSS_CHECK_INTERVAL).await;
             self.backups.expire();
 
@@ -160,6 +170,8 @@ impl Member {
 
     async fn offer_waiting(&self) {
         loop {
+            self.cluster.wait_for_peer().await;
+
             if !self.admissions.waiting_sources().is_empty() {
                 for peer in self.cluster.peers().iter().filter(|peer| !peer.is_self) {
                     if let Err(error) = self.offer(&peer.name).await {
