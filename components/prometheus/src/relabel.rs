@@ -15,8 +15,8 @@ use syntax::Block;
 
 use crate::relabel_warnings::RelabelReporter;
 
-/// The default of `max_cache_size`. With this value the cache is unbounded and holds all live series, because
-/// evicting some of them in every round would make it useless.
+/// The default of `max_cache_size`. From this value up, the cache holds all live series. Users raise it because
+/// Alloy needs that, and a series takes far less memory here.
 const DEFAULT_CACHE_SIZE: usize = 100_000;
 
 /// The minimum `cache_ttl` that Alloy accepts (`minCacheTTL` in
@@ -33,8 +33,8 @@ pub struct Arguments {
     /// Receivers to forward the relabeled metrics to.
     #[syntax(required)]
     pub forward_to: Vec<MetricsReceiver>,
-    /// Maximum number of series in the relabeling cache. With the default value, or with 0 and `cache_ttl`
-    /// set, all live series are cached.
+    /// Maximum number of series in the relabeling cache. With the default or any larger value, or with 0 and
+    /// `cache_ttl` set, all live series are cached.
     #[syntax(default = DEFAULT_CACHE_SIZE)]
     pub max_cache_size: usize,
     /// Entries are cached as long as their series exist. Must be at least `"1m"` if `max_cache_size = 0`.
@@ -65,12 +65,9 @@ impl Arguments {
         RuleBlock::compile_for(&self.rule, NameScheme::Legacy)
     }
 
-    fn cache(&self) -> LayoutMapper {
-        LayoutMapper::new(if [0, DEFAULT_CACHE_SIZE].contains(&self.max_cache_size) {
-            usize::MAX
-        } else {
-            self.max_cache_size
-        })
+    /// Returns the maximum number of cached series.
+    fn cache_capacity(&self) -> usize {
+        if (1..DEFAULT_CACHE_SIZE).contains(&self.max_cache_size) { self.max_cache_size } else { usize::MAX }
     }
 }
 
@@ -120,7 +117,7 @@ impl Transform for Relabel {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let rules = Arc::new(arguments.rules().map_err(BuildError::new)?);
-        let cache = Arc::new(arguments.cache());
+        let cache = Arc::new(LayoutMapper::new(arguments.cache_capacity()));
         register_cache_metrics(&cache, setup.metrics()).map_err(BuildError::new)?;
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
         Ok(Self {
@@ -291,6 +288,16 @@ mod tests {
             1,
             "{message}"
         );
+    }
+
+    #[test]
+    fn only_a_cache_size_below_the_default_is_a_limit() {
+        let to = MetricsReceiver::new("to");
+        let capacity =
+            |size| arguments(&format!("max_cache_size = {size}\ncache_ttl = \"1m\""), &to).cache_capacity();
+
+        assert_eq!([1, 99_999].map(capacity), [1, 99_999]);
+        assert_eq!([0, 100_000, 100_001, 500_000].map(capacity), [usize::MAX; 4]);
     }
 
     #[test]

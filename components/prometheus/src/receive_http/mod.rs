@@ -11,7 +11,7 @@ mod tests;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use component::{BuildError, MetricsReceiver, Setup, UnstableFeature};
@@ -90,7 +90,7 @@ impl Push for ReceiveHttp {
 
     /// Evicts idle series from the decoder's cache.
     fn tick(&self) {
-        self.decoder.load().tick();
+        self.decoder.load().sweep(Instant::now());
     }
 
     fn debug(&self, listening_on: String) -> DebugInfo {

@@ -3,7 +3,6 @@
 //! connects them to the arguments and the input.
 
 mod arguments;
-mod deduplication;
 mod destination;
 mod ordering;
 mod post;
@@ -158,15 +157,13 @@ impl Writer for RemoteWrite {
         let mut config = config(name, endpoint, external_labels, dir).map_err(BuildError::new)?;
         config.is_clustered = self.ordering.is_some();
         config.retention = *retention;
-        let (relabel, external) = (config.relabel.clone(), config.external_labels.clone());
         let delivery =
             Delivery::start(config, poster, &self.metrics, &Handle::current()).map_err(net::classified)?;
-        let consumer = deduplication::wrap_with_deduplication(
-            delivery.consumer(),
-            &endpoint.write_relabel_config,
-            relabel,
-            external,
-        );
+        let consumer = if endpoint.write_relabel_config.iter().any(modifies_labels) {
+            delivery.deduplicating_consumer()
+        } else {
+            delivery.consumer()
+        };
 
         let transfer =
             self.transfers.as_ref().zip(self.ordering.as_ref()).map(|(transfers, ordering)| {
@@ -195,6 +192,11 @@ impl Writer for RemoteWrite {
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {
         DebugInfo { endpoint: endpoints.into_iter().map(EndpointInfo::from).collect() }
     }
+}
+
+/// Returns whether a rule can do more than keep or drop series, and thus make two series equal.
+fn modifies_labels(rule: &RuleBlock) -> bool {
+    !matches!(rule.action.to_lowercase().as_str(), "keep" | "drop" | "keepequal" | "dropequal")
 }
 
 fn register_transfer(

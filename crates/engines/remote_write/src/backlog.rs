@@ -140,7 +140,7 @@ fn relabeled(chunk: &Arc<Chunk>, outgoing: &OutgoingLabels) -> Vec<Arc<Chunk>> {
     let mut builder = LayoutBuilder::default();
     let mut labels = LabelsBuilder::default();
 
-    for series in chunk.iter() {
+    for series in outgoing.relabel(chunk).parts().iter().flat_map(|part| part.iter()) {
         labels.clear();
         let is_sent = outgoing.labels(series, |name, value| _ = labels.set(name, value));
 

@@ -7,9 +7,10 @@ use delivery::{BufferConfig, QueueConfig, WhenFull};
 use model::Labels;
 use transfer::SettingsHash;
 
-use crate::encode::{Content, Relabel};
+use crate::encode::Content;
 use crate::negotiation::Encoding;
 use crate::retention::Retention;
+use crate::rules::Relabel;
 use crate::tenants::TenantConfig;
 
 /// The settings of an endpoint, apart from its HTTP client.

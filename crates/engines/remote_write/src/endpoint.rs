@@ -15,13 +15,14 @@ use transfer::Adapter;
 use crate::backlog::BacklogAdapter;
 use crate::batch::{QueuedBatch, validate_batch};
 use crate::config::Config;
-use crate::encode::{Content, Encoder, Message, Relabel, Tally};
+use crate::encode::{Content, Encoder, Message, OutgoingLabels, Tally};
 use crate::metadata::{self, FamilyTracker};
 use crate::metrics::{EndpointMetrics, Metrics};
 use crate::negotiation::Negotiation;
 use crate::reports::Reporter;
 use crate::retention::{Retention, now_millis};
 use crate::route::Route;
+use crate::rules::{Deduplicator, WriteRules};
 use crate::send::{BoxedPost, Post, box_post};
 use crate::sender::{Encoders, Sender};
 use crate::tenants::{LabelRemoval, Router};
@@ -37,6 +38,7 @@ pub struct Delivery {
     /// The task that sends metadata.
     _tasks: JoinSet<()>,
     input: Arc<EndpointInput>,
+    rules: Option<Arc<WriteRules>>,
     route: Route,
     metrics_guard: MetricsGuard,
 }
@@ -90,9 +92,8 @@ impl Delivery {
         let endpoint = opened.endpoint().clone();
         let families = Arc::new(FamilyTracker::default());
         let reporter = Arc::new(Reporter::new(&endpoint, metrics.clone()));
-        let router = config.tenant.clone().map(|tenant| {
-            Arc::new(Router::new(tenant, config.external_labels.clone(), config.relabel.clone()))
-        });
+        let outgoing = OutgoingLabels::new(config.external_labels.clone(), config.relabel.clone());
+        let router = config.tenant.clone().map(|tenant| Arc::new(Router::new(tenant, outgoing.clone())));
         let input = Arc::new(EndpointInput {
             endpoint,
             reporter: reporter.clone(),
@@ -103,7 +104,7 @@ impl Delivery {
             metrics: metrics.clone(),
         });
 
-        let sender = Arc::new(sender(config, post, reporter, families, router));
+        let sender = Arc::new(sender(config, &outgoing, post, reporter, families, router));
         let mut tasks = JoinSet::new();
         if let Some(config) = sender.config.metadata.clone() {
             tasks.spawn_on(attribution::inherit(metadata::run(sender.clone(), config)), handle);
@@ -112,13 +113,22 @@ impl Delivery {
         let route = Route(sender.clone());
         let queue = opened.start(sender, handle);
         let metrics_guard = MetricsGuard(metrics);
-        Ok(Self { queue, _tasks: tasks, input, route, metrics_guard })
+        Ok(Self { queue, _tasks: tasks, input, rules: outgoing.rules().cloned(), route, metrics_guard })
     }
 
     /// Returns the input for batches. After shutdown, it drops and counts them.
     #[must_use]
     pub fn consumer(&self) -> Arc<dyn Consume<Samples>> {
         self.input.clone()
+    }
+
+    /// Like [`Delivery::consumer`], but drops the samples that write relabeling makes equal to another one.
+    #[must_use]
+    pub fn deduplicating_consumer(&self) -> Arc<dyn Consume<Samples>> {
+        match self.rules.clone() {
+            Some(rules) => Arc::new(Deduplicator { rules, next: self.consumer() }),
+            None => self.consumer(),
+        }
     }
 
     /// Returns the queue, for the ordering across a cluster.
@@ -173,26 +183,27 @@ fn set_limit_metrics(metrics: &EndpointMetrics, config: &Config) {
 
 fn sender(
     config: Config,
+    outgoing: &OutgoingLabels,
     post: BoxedPost,
     reporter: Arc<Reporter>,
     families: Arc<FamilyTracker>,
     router: Option<Arc<Router>>,
 ) -> Sender {
-    let relabeling = |relabel| new_encoders(&config, &config.external_labels, relabel);
     let (encoders, tenant_encoders) = match config.tenant.as_ref().filter(|tenant| tenant.drop_label) {
         Some(tenant) => {
-            let for_default =
-                tenant.with_label_removal(config.relabel.clone(), LabelRemoval::OnlyDefaultValue);
-            let for_others = tenant.with_label_removal(config.relabel.clone(), LabelRemoval::AnyValue);
-            (relabeling(Some(for_default)), Some(relabeling(Some(for_others))))
+            let removing = |removal| {
+                let relabel = tenant.with_label_removal(config.relabel.clone(), removal);
+                new_encoders(&config, &OutgoingLabels::new(config.external_labels.clone(), Some(relabel)))
+            };
+            (removing(LabelRemoval::OnlyDefaultValue), Some(removing(LabelRemoval::AnyValue)))
         }
-        None => (relabeling(config.relabel.clone()), None),
+        None => (new_encoders(&config, outgoing), None),
     };
 
     Sender {
         encoders,
         tenant_encoders,
-        verbatim_encoders: new_encoders(&config, &Labels::empty(), None),
+        verbatim_encoders: new_encoders(&config, &OutgoingLabels::new(Labels::empty(), None)),
         router,
         negotiation: Negotiation::new(config.encoding),
         reporter,
@@ -203,14 +214,11 @@ fn sender(
     }
 }
 
-fn new_encoders(config: &Config, external: &Labels, relabel: Option<Relabel>) -> Encoders {
+fn new_encoders(config: &Config, outgoing: &OutgoingLabels) -> Encoders {
     let max_samples = config.queue.max_samples_per_send;
+    let encoder = |message| Encoder::with_outgoing(outgoing.clone(), config.content, message, max_samples);
 
-    Encoders {
-        v1: Encoder::new(external.clone(), relabel.clone(), config.content, Message::V1, max_samples)
-            .joining_small_batches(),
-        v2: Encoder::new(external.clone(), relabel, config.content, Message::V2, max_samples),
-    }
+    Encoders { v1: encoder(Message::V1).joining_small_batches(), v2: encoder(Message::V2) }
 }
 
 /// The input of the queue.

@@ -20,6 +20,7 @@ mod replica;
 mod reports;
 mod retention;
 mod route;
+mod rules;
 mod send;
 mod sender;
 mod tenants;
@@ -32,12 +33,13 @@ pub use delivery::{
     Failure, MIN_DISK_BYTES, QueueConfig, RateLimit, SendOrder, StartError, Status, VOLUME_PERCENT,
 };
 pub use delivery::{DeadLetters, MalformedRecord};
-pub use encode::{Content, Message, Relabel, Tally};
+pub use encode::{Content, Message, Tally};
 pub use endpoint::{Delivery, EndpointQueue, MetricsGuard};
 pub use metrics::Metrics;
 pub use negotiation::{Compression, Encoding};
 pub use retention::Retention;
 pub use route::Route;
+pub use rules::Relabel;
 pub use send::{
     EXCERPT_BYTES, Post, PostError, RETRY_ATTEMPT, Response, VERSION, VICTORIA_METRICS_VERSION,
     WrittenCounts, written,

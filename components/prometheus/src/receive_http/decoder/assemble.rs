@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use model::{Batch, Chunk, Details, Exemplar, Layout, LayoutBuilder, Metadata};
+use chunk_cache::PushCache;
+use model::{Batch, Details, Exemplar, Layout, LayoutBuilder, Metadata};
 
-use super::chunks::{self, ChunkCache, RowRun};
-use super::identity::{SOURCES, SeriesHasher, routing_key};
+use super::identity::{SOURCES, routing_key};
 use super::labels::LabelReader;
 use super::parsed::{MetadataRefs, ParsedRequest, Row, Series, reset};
 use super::{InvalidRequest, MAX_AHEAD_MS, Options, Rejections, v1};
@@ -58,8 +58,7 @@ pub(super) struct Scratch {
 pub(super) struct Assembler<'a> {
     pub label_reader: LabelReader<'a>,
     pub parsed: &'a ParsedRequest,
-    pub hasher: &'a SeriesHasher,
-    pub chunk_cache: &'a ChunkCache,
+    pub chunk_cache: &'a PushCache,
     pub options: &'a Options,
     /// The latest accepted timestamp, in milliseconds.
     pub max_timestamp: i64,
@@ -150,24 +149,26 @@ impl<'a> Assembler<'a> {
         rejections: &mut Rejections,
     ) -> Result<Batch, InvalidRequest> {
         let mut chunks = Vec::new();
-        let mut source_cache = self.chunk_cache.lock_source(source);
         let mut rest = rows;
         while !rest.is_empty() {
-            let run = chunks::next_run(rest, &self.parsed.rows, &self.parsed.series, self.hasher);
-            let (run_rows, after) = rest.split_at(run.len);
+            let run = self.chunk_cache.next_run(rest.iter().map(|row| self.series_of(*row).key));
+            let (run_rows, after) = rest.split_at(run.series);
             rest = after;
-            if source_cache.find(&run, self.hasher, &mut chunks) {
+
+            if let Some(cached) = self.chunk_cache.find(run) {
+                chunks.extend_from_slice(cached.chunks());
                 accepted.extend_from_slice(run_rows);
                 continue;
             }
+
             let built = self.build_chunks(run_rows, accepted, current_series, rejections)?;
             if built.is_complete {
-                source_cache.insert(&RowRun { len: run.len, key: run.key }, &built.chunks);
+                self.chunk_cache.offer(run, &built.series);
             }
-            chunks.extend(built.chunks);
+            chunks.extend_from_slice(built.series.chunks());
         }
-        let layout = source_cache.layout(chunks);
-        drop(source_cache);
+
+        let layout = self.chunk_cache.layout(chunks);
         let layout = self.drop_conflicts(layout, accepted, rejections);
         let all_rows: &[Row] = &self.parsed.rows;
         let values: Arc<[f64]> = accepted.iter().map(|row| all_rows[*row as usize].value).collect();
@@ -269,7 +270,7 @@ impl<'a> Assembler<'a> {
                 }
             }
         }
-        Ok(BuiltChunks { chunks: layout.finish().chunks().to_vec(), is_complete })
+        Ok(BuiltChunks { series: Arc::new(layout.finish()), is_complete })
     }
 
     /// Attaches histograms, start times and exemplars to the batches.
@@ -447,7 +448,7 @@ impl<'a> CurrentSeries<'a> {
 
 /// The chunks built from a run.
 struct BuiltChunks {
-    chunks: Vec<Arc<Chunk>>,
+    series: Arc<Layout>,
     /// Whether no row was rejected.
     is_complete: bool,
 }

@@ -2,10 +2,9 @@
 //! memory is allocated.
 //!
 //! The request is first parsed in place into rows (`v1`, `v2` → `parsed`), and the rows are then assembled
-//! into batches (`assemble`). Labels are decoded only for runs of series that are not cached (`chunks`).
+//! into batches (`assemble`). Labels are decoded only for runs of series that are not in the [`PushCache`].
 
 mod assemble;
-mod chunks;
 mod histogram;
 mod identity;
 mod labels;
@@ -15,10 +14,11 @@ mod tests;
 mod v1;
 mod v2;
 
+use std::time::{Duration, Instant};
+
 pub use assemble::DecodedRequest;
 use assemble::{Assembler, Scratch};
-use chunks::ChunkCache;
-pub use chunks::ChunkStats;
+use chunk_cache::{PushCache, PushCacheStats};
 use identity::SeriesHasher;
 use labels::LabelReader;
 use net::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
@@ -34,6 +34,8 @@ pub const MAX_AHEAD_MS: i64 = 10 * 60 * 1000;
 /// The error for such samples.
 const TOO_FAR_IN_FUTURE: &str = "out of bounds: timestamp is too far in the future";
 
+/// Cached series are evicted after this time without a sample. It is far above common scrape intervals.
+const MAX_IDLE: Duration = Duration::from_secs(600);
 /// The number of pooled request buffers: one per runtime worker that may be decoding.
 const MAX_IDLE_BUFFERS: usize = 8;
 /// A larger decompression buffer is freed instead of pooled.
@@ -143,7 +145,7 @@ impl Rejections {
 /// Turns requests into batches.
 pub struct RequestDecoder {
     hasher: SeriesHasher,
-    chunk_cache: ChunkCache,
+    chunk_cache: PushCache,
     options: Options,
     idle_buffers: Mutex<Vec<Buffers>>,
 }
@@ -163,7 +165,7 @@ impl RequestDecoder {
     pub fn new(options: Options) -> Self {
         Self {
             hasher: SeriesHasher::random(),
-            chunk_cache: ChunkCache::new(),
+            chunk_cache: PushCache::default(),
             options,
             idle_buffers: Mutex::default(),
         }
@@ -221,13 +223,13 @@ impl RequestDecoder {
 
     /// Returns the cache statistics.
     #[must_use]
-    pub fn stats(&self) -> ChunkStats {
+    pub fn stats(&self) -> PushCacheStats {
         self.chunk_cache.stats()
     }
 
-    /// Evicts series that have been idle for ten minutes. Call it once per minute.
-    pub fn tick(&self) {
-        self.chunk_cache.tick();
+    /// Evicts series that have been idle for ten minutes, or all if memory is short. Call it periodically.
+    pub fn sweep(&self, now: Instant) {
+        self.chunk_cache.sweep(now, MAX_IDLE);
     }
 
     fn read(
@@ -258,7 +260,6 @@ impl RequestDecoder {
         let assembler = Assembler {
             label_reader,
             parsed,
-            hasher: &self.hasher,
             chunk_cache: &self.chunk_cache,
             options: &self.options,
             max_timestamp,

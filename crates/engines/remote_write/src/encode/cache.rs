@@ -20,9 +20,6 @@ use parking_lot::Mutex;
 
 use super::template::{Template, TimestampMode};
 
-/// The template memory limit per endpoint, enough for 16 million typical series. Further chunks are encoded
-/// without templates.
-const MAX_BYTES: usize = 512 << 20;
 /// The minimum number of entries before the table is swept.
 const MIN_SWEEP: usize = 1024;
 /// The number of sends before a template's first review. A per-chunk offset of up to the same amount spreads
@@ -122,7 +119,7 @@ impl TemplateCache {
             CachePolicy::Clear => table.clear(),
         }
 
-        let full = table.charge.bytes() >= MAX_BYTES || policy != CachePolicy::Grow;
+        let full = policy != CachePolicy::Grow;
         if let Some(entry) = table.entries.get_mut(&(chunk.id(), timestamp_mode)) {
             let bytes = entry.bytes();
             let lookup = entry.state.lookup(values, full);

@@ -30,7 +30,7 @@ impl LabelFields {
         series: SeriesRef<'_>,
         previous: Option<SeriesRef<'_>>,
     ) -> bool {
-        match previous.filter(|previous| !outgoing.has_rules() && series.shares_names_with(*previous)) {
+        match previous.filter(|previous| series.shares_names_with(*previous)) {
             Some(previous) => self.replace_values(series, previous),
             None => self.encode_all(outgoing, series),
         }

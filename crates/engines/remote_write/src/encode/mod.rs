@@ -31,7 +31,6 @@ pub use cache::TemplateUsage;
 use cache::{Lookup, MIN_SENDS, TemplateCache};
 use extras::Extras;
 pub(crate) use outgoing::OutgoingLabels;
-pub use outgoing::Relabel;
 pub(crate) use request::metadata_request;
 pub use request::{Request, RowCounts, Scratch};
 use rows::EncodeScope;
@@ -39,6 +38,8 @@ use symbols::MAX_TEMPLATE_SYMBOLS;
 pub use tally::Tally;
 use template::{FillData, Template, TemplateOptions, TimestampMode, ValueSnapshots};
 pub(crate) use wire::put_varint;
+
+use crate::rules::Relabel;
 
 /// The maximum uncompressed request size, regardless of the sample count. Prometheus rejects more than 32
 /// MiB.
@@ -134,7 +135,16 @@ impl Encoder {
         message: Message,
         max_samples: usize,
     ) -> Self {
-        let outgoing = OutgoingLabels::new(external, relabel);
+        Self::with_outgoing(OutgoingLabels::new(external, relabel), content, message, max_samples)
+    }
+
+    /// Like [`Encoder::new`], with write relabeling whose results other users share.
+    pub(crate) fn with_outgoing(
+        outgoing: OutgoingLabels,
+        content: Content,
+        message: Message,
+        max_samples: usize,
+    ) -> Self {
         Self {
             outgoing,
             content,
@@ -147,10 +157,10 @@ impl Encoder {
     }
 
     /// Compresses consecutive small batches together instead of using templates. Version 2 needs no such
-    /// step, because a request has each string once. With relabeling, the rules would run for every sample.
+    /// step, because a request has each string once.
     #[must_use]
     pub fn joining_small_batches(self) -> Self {
-        let is_worthwhile = self.message == Message::V1 && !self.outgoing.has_rules();
+        let is_worthwhile = self.message == Message::V1;
         Self { min_template_rows: if is_worthwhile { MIN_TEMPLATE_ROWS } else { 0 }, ..self }
     }
 
@@ -176,18 +186,20 @@ impl Encoder {
         let exemplars_only = batch.is_exemplars_only();
         let mut first = 0;
 
-        for chunk in batch.layout.chunks() {
-            let rows = first..first + chunk.len();
-            if rows.end > from {
-                let timestamps = batch.timestamps.as_ref().map(|timestamps| &timestamps[rows.clone()]);
-                let values = &batch.values[rows.clone()];
-                let extras = Extras::for_rows(batch.details.as_deref(), &rows);
+        for original in batch.layout.chunks() {
+            if first + original.len() <= from {
+                first += original.len();
+                continue;
+            }
+
+            for chunk in self.outgoing.relabel(original).parts() {
+                let rows = first..first + chunk.len();
                 let part = ChunkView {
                     chunk,
-                    values,
+                    values: &batch.values[rows.clone()],
                     timestamp: batch.timestamp,
-                    timestamps,
-                    extras,
+                    timestamps: batch.timestamps.as_ref().map(|timestamps| &timestamps[rows.clone()]),
+                    extras: Extras::for_rows(batch.details.as_deref(), &rows),
                     oldest,
                     exemplars_only,
                     batch_len: batch.len(),
@@ -197,8 +209,8 @@ impl Encoder {
                 if next_row < chunk.len() {
                     return first + next_row;
                 }
+                first = rows.end;
             }
-            first = rows.end;
         }
         batch.len()
     }
@@ -208,8 +220,10 @@ impl Encoder {
         &self.outgoing
     }
 
-    /// Evicts the templates of dropped chunks.
+    /// Evicts the relabeling results and templates of dropped chunks.
     pub fn sweep(&self) {
+        // Templates live as long as the relabeled chunks, so those go first.
+        self.outgoing.sweep();
         self.templates.sweep();
     }
 

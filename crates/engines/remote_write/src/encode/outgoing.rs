@@ -1,51 +1,64 @@
-//! Computes the labels of outgoing series: external labels first, then write relabeling. This runs once per
-//! template, or once per request for batches without a template.
+//! Computes the labels of outgoing series: external labels first, then write relabeling. Rules apply to whole
+//! chunks, whose results are cached. Without rules, external labels are merged while a series is encoded,
+//! which needs no copy.
 
 use std::sync::Arc;
 
 use model::labels::MergedLabels;
-use model::{Labels, LabelsBuilder, SeriesRef};
+use model::{Chunk, Labels, SeriesRef};
 
-/// The write relabeling of an endpoint. It edits the labels of a series, including external labels, and
-/// returns whether to keep the series. It must be deterministic, because results are cached.
-pub type Relabel = Arc<dyn Fn(&mut LabelsBuilder) -> bool + Send + Sync>;
+use crate::rules::{Relabel, RelabeledChunk, WriteRules};
 
-/// Labels of outgoing series.
+/// Labels of outgoing series. Clones share the results of the rules.
+#[derive(Clone)]
 pub(crate) struct OutgoingLabels {
+    /// Empty if there are rules, whose results include the external labels.
     external: Labels,
-    relabel: Option<Relabel>,
+    rules: Option<Arc<WriteRules>>,
 }
 
 impl OutgoingLabels {
     pub fn new(external: Labels, relabel: Option<Relabel>) -> Self {
-        Self { external, relabel }
+        match relabel {
+            Some(relabel) => {
+                Self { external: Labels::empty(), rules: Some(Arc::new(WriteRules::new(external, relabel))) }
+            }
+            None => Self { external, rules: None },
+        }
     }
 
-    /// Returns whether the endpoint has write relabeling.
-    pub fn has_rules(&self) -> bool {
-        self.relabel.is_some()
+    /// Returns the write relabeling, if the endpoint has any.
+    pub fn rules(&self) -> Option<&Arc<WriteRules>> {
+        self.rules.as_ref()
     }
 
-    /// Returns whether the endpoint has external labels.
+    /// Returns whether [`Self::labels`] adds labels.
     pub fn has_external(&self) -> bool {
         !self.external.is_empty()
     }
 
-    /// Calls `visit` for each outgoing label of a series, in name order. Returns false without calling it if
-    /// the series is dropped.
-    pub fn labels(&self, series: SeriesRef<'_>, mut visit: impl FnMut(&str, &str)) -> bool {
-        match &self.relabel {
-            None if self.external.is_empty() => visit_all(series.iter(), visit),
-            None => visit_all(MergedLabels::new(series.iter(), self.external.iter()), visit),
-            Some(relabel) => {
-                let mut labels: LabelsBuilder =
-                    MergedLabels::new(series.iter(), self.external.iter()).collect();
-                let sent = relabel(&mut labels) && !labels.is_empty();
-                if sent {
-                    labels.iter().for_each(|(name, value)| visit(name, value));
-                }
-                sent
-            }
+    /// Applies the rules, if there are any, to a chunk.
+    pub fn relabel<'a>(&self, chunk: &'a Arc<Chunk>) -> RelabeledChunk<'a> {
+        match &self.rules {
+            Some(rules) => rules.apply(chunk),
+            None => RelabeledChunk::unchanged(chunk),
+        }
+    }
+
+    /// Calls `visit` for each outgoing label of a series that [`Self::relabel`] has returned, in name order.
+    /// Returns false without calling it if the series is dropped.
+    pub fn labels(&self, series: SeriesRef<'_>, visit: impl FnMut(&str, &str)) -> bool {
+        if self.external.is_empty() {
+            visit_all(series.iter(), visit)
+        } else {
+            visit_all(MergedLabels::new(series.iter(), self.external.iter()), visit)
+        }
+    }
+
+    /// See [`WriteRules::sweep`].
+    pub fn sweep(&self) {
+        if let Some(rules) = &self.rules {
+            rules.sweep();
         }
     }
 }
@@ -74,8 +87,9 @@ mod tests {
         builder.push(labels.iter().copied()).unwrap();
         let layout = builder.finish();
         let mut pairs = Vec::new();
+        let relabeled = outgoing.relabel(&layout.chunks()[0]);
         let sent = outgoing
-            .labels(layout.chunks()[0].series(0), |name, value| pairs.push(format!("{name}={value}")));
+            .labels(relabeled.parts()[0].series(0), |name, value| pairs.push(format!("{name}={value}")));
         assert_eq!(sent, !pairs.is_empty());
         pairs
     }

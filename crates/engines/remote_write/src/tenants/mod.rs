@@ -12,7 +12,7 @@ use model::LabelsBuilder;
 
 pub(crate) use router::Router;
 
-use crate::encode::Relabel;
+use crate::rules::Relabel;
 
 /// The maximum length of a tenant ID in bytes.
 pub const MAX_TENANT_BYTES: usize = 256;

@@ -7,13 +7,13 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use hashbrown::HashMap;
-use model::{Batch, Chunk, Labels, Layout, LayoutBuilder};
+use model::{Batch, Chunk, Layout, LayoutBuilder};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{TenantConfig, is_valid_tenant};
 use crate::batch::{Envelope, QueuedBatch};
-use crate::encode::{OutgoingLabels, Relabel};
+use crate::encode::OutgoingLabels;
 use crate::metadata::FamilyTracker;
 
 /// A tenant that has had no series for this long no longer counts against the limit.
@@ -105,11 +105,11 @@ pub(crate) struct RoutedBatch {
 }
 
 impl Router {
-    pub fn new(config: TenantConfig, external_labels: Labels, relabel: Option<Relabel>) -> Self {
+    pub fn new(config: TenantConfig, outgoing: OutgoingLabels) -> Self {
         Self {
             default: Tenant::new(config.default.clone()),
             config,
-            outgoing: OutgoingLabels::new(external_labels, relabel),
+            outgoing,
             tenants: Mutex::default(),
             cache: Mutex::default(),
         }
@@ -169,6 +169,8 @@ impl Router {
     /// Evicts the splits of dropped chunks, and the tenants that have been idle for [`IDLE_TIMEOUT`].
     pub fn sweep(&self) {
         self.cache.lock().sweep();
+        self.outgoing.sweep();
+
         let now = Instant::now();
         self.tenants.lock().retain(|_, AdmittedTenant { tenant, used_at }| {
             if Arc::strong_count(tenant) > 1 {
@@ -192,12 +194,13 @@ impl Router {
         split
     }
 
-    fn split(&self, chunk: &Chunk) -> ChunkSplit {
+    fn split(&self, chunk: &Arc<Chunk>) -> ChunkSplit {
         let mut parts: Vec<ChunkPart> = Vec::new();
         let mut fallbacks = 0_usize;
         let mut id = String::new();
 
-        for (row, series) in chunk.iter().enumerate() {
+        let relabeled = self.outgoing.relabel(chunk);
+        for (row, series) in relabeled.parts().iter().flat_map(|part| part.iter()).enumerate() {
             id.clear();
             let is_sent = self.outgoing.labels(series, |name, value| {
                 if name == &*self.config.label {
@@ -270,7 +273,7 @@ mod tests {
             drop_label: false,
             max_tenants,
         };
-        Router::new(config, Labels::empty(), None)
+        Router::new(config, OutgoingLabels::new(model::Labels::empty(), None))
     }
 
     /// Returns a batch with one series per team, whose value is its row.

@@ -93,7 +93,9 @@ fn idle_series_are_evicted() {
         decode_with(&decoder, &push(0, 1000, 1.0), Version::V1).0.unwrap();
     }
     assert!(decoder.stats().bytes > 0);
-    (0..10).for_each(|_| decoder.tick());
+    let now = Instant::now();
+    decoder.sweep(now);
+    decoder.sweep(now + MAX_IDLE);
     assert_eq!(decoder.stats().bytes, 0);
 }
 
