@@ -2,6 +2,7 @@
 //! specification (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>).
 
 mod histogram;
+mod labels;
 mod order;
 mod rows;
 mod series;
@@ -10,11 +11,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use chunk_cache::PushCache;
 use component::{Bridge, BuildError, Fanout, HealthCell, MetricsReceiver, Setup};
 use hashbrown::HashMap;
 use model::flow::{Consume as _, Samples, Signal as _};
 use model::stale::STALE_NAN;
-use model::{Batch, Details, Layout};
+use model::{Batch, Details};
 use otlp::{Kind, Otlp, ResourceGroup, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
@@ -23,8 +25,7 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
 use order::LatestTimestamps;
-use rows::{Resource, Rows};
-use series::ChunkCache;
+use rows::{Resource, Row, Rows};
 
 /// The interval between `target_info` samples. A shorter one would produce duplicate timestamps with many
 /// senders. A longer one could make the series stale (Prometheus looks back 5 minutes).
@@ -73,7 +74,7 @@ pub struct Arguments {
 /// The `otelcol.exporter.prometheus` component.
 pub struct Prometheus {
     arguments: Arguments,
-    chunks: ChunkCache,
+    chunks: PushCache,
     latest: LatestTimestamps,
     out_of_order: IntCounter,
     /// When `target_info` was last emitted, by resource hash.
@@ -100,7 +101,7 @@ impl Bridge for Prometheus {
         let out_of_order = setup.metrics().counter("collector_otelcol_out_of_order_samples_total", help);
         Ok(Self {
             arguments: arguments.clone(),
-            chunks: ChunkCache::default(),
+            chunks: PushCache::default(),
             latest: LatestTimestamps::default(),
             out_of_order: out_of_order.map_err(BuildError::new)?,
             target_info_sent: Mutex::default(),
@@ -137,10 +138,8 @@ impl Bridge for Prometheus {
             self.health.healthy("converting");
         }
         self.latest.sweep(self.arguments.gc_frequency);
-        self.chunks.sweep(self.arguments.gc_frequency);
-        self.target_info_sent
-            .lock()
-            .retain(|_, at| at.elapsed() < self.arguments.gc_frequency.max(TARGET_INFO_INTERVAL));
+        self.chunks.sweep(Instant::now(), self.arguments.gc_frequency);
+        self.target_info_sent.lock().retain(|_, at| at.elapsed() < TARGET_INFO_INTERVAL);
     }
 }
 
@@ -158,31 +157,22 @@ impl Prometheus {
             self.dropped.inc_by(rows.dropped);
             self.health.degraded(UNSUPPORTED);
         }
-        let mut rows = rows.rows;
+
+        let Rows { mut rows, keys, .. } = rows;
         self.out_of_order.inc_by(self.latest.drop_out_of_order(&mut rows) as u64);
-        if rows.is_empty() {
-            return None;
-        }
-        let layout = Arc::new(Layout::new(self.chunks.for_rows(&rows)));
-        let values: Vec<f64> =
-            rows.iter().map(|row| if row.is_stale { STALE_NAN } else { row.value }).collect();
-        let timestamp = rows.last().map_or(now, |row| row.time);
+        let timestamp = rows.last()?.time;
+
+        let order = series::sorted_order(&rows, &keys);
+        let sorted = || order.iter().map(|index| &rows[*index as usize]);
+        let layout = Arc::new(series::layout(&self.chunks, &rows, &order));
+        let values: Arc<[f64]> =
+            sorted().map(|row| if row.is_stale { STALE_NAN } else { row.value }).collect();
+
         let mut batch = Batch::new(resource.hash, layout, timestamp, values);
         if rows.iter().any(|row| row.time != timestamp) {
-            batch.timestamps = Some(rows.iter().map(|row| row.time).collect());
+            batch.timestamps = Some(sorted().map(|row| row.time).collect());
         }
-        let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
-        for (row_index, row) in rows.into_iter().enumerate() {
-            let row_index = row_index as u32;
-            histograms.extend(row.histogram.map(|histogram| (row_index, *histogram)));
-            exemplars.extend(row.exemplars.into_iter().map(|exemplar| (row_index, exemplar)));
-            created.extend(row.created.map(|created| (row_index, created)));
-        }
-        Some(batch.with_details(Details {
-            histograms: histograms.into(),
-            exemplars: exemplars.into(),
-            created: created.into(),
-        }))
+        Some(batch.with_details(take_details(&mut rows, &order)))
     }
 
     fn is_target_info_due(&self, resource: u64) -> bool {
@@ -196,5 +186,20 @@ impl Prometheus {
     }
 }
 
+/// Moves the histograms, exemplars and start times out of the rows, and numbers them by this `order`.
+fn take_details(rows: &mut [Row<'_>], order: &[u32]) -> Details {
+    let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
+
+    for (position, index) in (0_u32..).zip(order) {
+        let row = &mut rows[*index as usize];
+        histograms.extend(row.histogram.take().map(|histogram| (position, *histogram)));
+        exemplars.extend(row.exemplars.drain(..).map(|exemplar| (position, exemplar)));
+        created.extend(row.created.map(|created| (position, created)));
+    }
+    Details { histograms: histograms.into(), exemplars: exemplars.into(), created: created.into() }
+}
+
+#[cfg(test)]
+mod cache_tests;
 #[cfg(test)]
 mod tests;

@@ -4,13 +4,15 @@ use std::borrow::Cow;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use go_compat::float::Decimal;
 use model::stale::STALE_NAN;
-use model::{Counts, Exemplar, Histogram, Labels, LabelsBuilder, Metadata, MetricType};
+use model::{Counts, Exemplar, Histogram, Metadata, MetricType};
 use otlp::encode::Number;
-use otlp::{DataPoint, HistogramPoint, Metric, MetricKind, ScopeGroup, SummaryPoint, Temporality, Value};
+use otlp::{
+    Attributes, DataPoint, HistogramPoint, Metric, MetricKind, ScopeGroup, SummaryPoint, Temporality, Value,
+};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::labels::{Label, SharedLabels};
 use super::{Arguments, histogram};
 use crate::identity::attributes_hash;
 use crate::names;
@@ -19,12 +21,13 @@ use crate::names;
 pub(super) struct Row<'a> {
     /// A hash that identifies the series across requests.
     pub identity: u64,
-    family: Rc<Family<'a>>,
+    pub family: Rc<Family>,
     /// The source of the point's attributes. It is empty for info metrics.
-    point: DataPoint<'a>,
-    extra_label: Option<(&'static str, f64)>,
-    suffix: &'static str,
-    pub metadata: Option<Arc<Metadata>>,
+    pub point: DataPoint<'a>,
+    /// Is the same only for the rows of one point.
+    pub point_key: PointKey,
+    pub extra_label: Option<(&'static str, f64)>,
+    pub suffix: &'static str,
     /// Milliseconds since the epoch.
     pub time: i64,
     pub value: f64,
@@ -35,35 +38,71 @@ pub(super) struct Row<'a> {
     pub created: Option<i64>,
 }
 
-/// The name and labels that all series of a metric share.
-struct Family<'a> {
-    name: String,
-    labels: Rc<Vec<(Cow<'a, str>, String)>>,
-    /// The number of leading `labels` that the attributes of a point override.
-    overridable: usize,
+impl Row<'_> {
+    /// Returns a hash of the labels and the metadata, for the cache of chunks.
+    pub fn series_key(&self) -> u128 {
+        (u128::from(self.identity) << 64) | u128::from(self.identity ^ self.family.metadata_hash)
+    }
+
+    /// Returns whether the series is `target_info`, which sorts before all others.
+    pub fn is_target_info(&self) -> bool {
+        self.point_key == PointKey::EMPTY
+    }
 }
 
-impl Row<'_> {
-    /// The labels of the series.
-    pub fn labels(&self) -> Labels {
-        let mut labels = LabelsBuilder::default();
-        labels.set("__name__", &format!("{}{}", self.family.name, self.suffix));
-        // As in Alloy, point attributes override `job`, `instance` and the scope labels, and converted
-        // resource attributes override point attributes.
-        let (defaults, overrides) = self.family.labels.split_at(self.family.overridable);
-        for (name, value) in defaults {
-            labels.set(name, value);
+/// What all series of a metric share.
+pub(super) struct Family {
+    pub name: String,
+    pub labels: Rc<SharedLabels>,
+    pub metadata: Option<Arc<Metadata>>,
+    metadata_hash: u64,
+}
+
+impl Family {
+    fn new(name: String, labels: Rc<SharedLabels>, metadata: Option<Arc<Metadata>>) -> Rc<Self> {
+        let metadata_hash = metadata.as_deref().map_or(0, |Metadata { kind, help, unit, .. }| {
+            xxh3_64_with_seed(help.as_bytes(), xxh3_64_with_seed(unit.as_bytes(), *kind as u64))
+        });
+
+        Rc::new(Self { name, labels, metadata, metadata_hash })
+    }
+}
+
+/// The sort keys of the points of a resource. A key consists of the metric name and the attributes.
+#[derive(Default)]
+pub(super) struct PointKeys(Vec<u8>);
+
+/// The location of a key in [`PointKeys`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct PointKey {
+    start: usize,
+    end: usize,
+}
+
+impl PointKey {
+    const EMPTY: Self = Self { start: 0, end: 0 };
+}
+
+impl PointKeys {
+    /// Returns the content of a key.
+    pub fn bytes(&self, key: PointKey) -> &[u8] {
+        &self.0[key.start..key.end]
+    }
+
+    /// Adds a key, which does not depend on the order of the `attributes`.
+    fn add(&mut self, name: &str, attributes: Attributes<'_, '_>) -> PointKey {
+        let start = self.0.len();
+        self.0.extend_from_slice(name.as_bytes());
+        self.0.push(0);
+
+        let mut pairs = Vec::from_iter(attributes.encoded());
+        pairs.sort_unstable();
+        for pair in pairs {
+            // The length makes the key unambiguous. At the end, it does not disturb the order.
+            self.0.extend_from_slice(pair);
+            self.0.extend_from_slice(&(pair.len() as u32).to_le_bytes());
         }
-        for (key, value) in self.point.attributes().to_vec() {
-            labels.set(&names::label(&key), &value.to_text());
-        }
-        for (name, value) in overrides.iter().filter(|(_, value)| !value.is_empty()) {
-            labels.set(name, value);
-        }
-        if let Some((name, value)) = self.extra_label {
-            labels.set(name, &Decimal(value).to_string());
-        }
-        labels.build()
+        PointKey { start, end: self.0.len() }
     }
 }
 
@@ -73,8 +112,8 @@ pub(super) struct Resource<'a> {
     job: String,
     instance: String,
     attributes: Vec<(Cow<'a, str>, Value<'a>)>,
-    /// Labels added to every series.
-    labels: Vec<(Cow<'a, str>, String)>,
+    /// The attributes that become labels of every series.
+    converted: Vec<Label<'a>>,
 }
 
 impl<'a> Resource<'a> {
@@ -92,14 +131,18 @@ impl<'a> Resource<'a> {
             name
         };
         let instance = text("service.instance.id");
-        let mut labels = vec![("job".into(), job.clone()), ("instance".into(), instance.clone())];
+        let mut converted = Vec::new();
         if arguments.resource_to_telemetry_conversion {
             let label = |(key, value): &(Cow<'_, str>, Value<'_>)| {
                 (names::label(key).into(), value.to_text().into_owned())
             };
-            labels.extend(attributes.iter().map(label));
+            converted.extend(attributes.iter().map(label));
         }
-        Self { hash: attributes_hash(resource.attributes()) as u64, job, instance, attributes, labels }
+        Self { hash: attributes_hash(resource.attributes()) as u64, job, instance, attributes, converted }
+    }
+
+    fn identifying_labels(&self) -> Vec<Label<'a>> {
+        vec![("job".into(), self.job.clone()), ("instance".into(), self.instance.clone())]
     }
 }
 
@@ -109,6 +152,7 @@ pub(super) struct Rows<'a, 'r> {
     resource: &'r Resource<'a>,
     now: i64,
     pub rows: Vec<Row<'a>>,
+    pub keys: PointKeys,
     /// The number of data points that could not be converted.
     pub dropped: u64,
 }
@@ -118,27 +162,28 @@ const IDENTIFYING: [&str; 3] = ["service.name", "service.namespace", "service.in
 
 impl<'a, 'r> Rows<'a, 'r> {
     pub fn new(arguments: &'r Arguments, resource: &'r Resource<'a>, now: i64) -> Self {
-        Self { arguments, resource, now, rows: Vec::new(), dropped: 0 }
+        Self { arguments, resource, now, rows: Vec::new(), keys: PointKeys::default(), dropped: 0 }
     }
 
     /// Adds the `target_info` row.
     pub fn target_info(&mut self) {
-        let Resource { job, instance, attributes, hash, .. } = self.resource;
-        let mut labels = vec![("job".into(), job.clone()), ("instance".into(), instance.clone())];
+        let Resource { attributes, hash, .. } = self.resource;
+        let mut labels = self.resource.identifying_labels();
         let keep_identifying = self.arguments.keep_identifying_resource_attributes;
         for (key, value) in
             attributes.iter().filter(|(key, _)| keep_identifying || !IDENTIFYING.contains(&&**key))
         {
             labels.push((names::label(key).into(), value.to_text().into_owned()));
         }
-        self.info("target_info", "Target metadata", labels, *hash);
+        self.info("target_info", "Target metadata", &labels, *hash, PointKey::EMPTY);
     }
 
-    fn info(&mut self, name: &'static str, help: &str, labels: Vec<(Cow<'a, str>, String)>, identity: u64) {
+    fn info(&mut self, name: &str, help: &str, labels: &[Label<'_>], identity: u64, point_key: PointKey) {
         let metadata = self.metadata(name, MetricType::Gauge, help, "");
-        let family = Rc::new(Family { name: name.to_owned(), labels: Rc::new(labels), overridable: 0 });
+        let family = Family::new(name.to_owned(), Rc::new(SharedLabels::new(&[], labels)), metadata);
         let identity = xxh3_64_with_seed(name.as_bytes(), identity);
-        self.rows.push(Row { time: self.now, value: 1.0, metadata, ..Row::new(identity, family) });
+
+        self.rows.push(Row { time: self.now, value: 1.0, ..Row::new(identity, family, point_key) });
     }
 
     fn metadata(&self, family: &str, kind: MetricType, help: &str, unit: &str) -> Option<Arc<Metadata>> {
@@ -151,10 +196,13 @@ impl<'a, 'r> Rows<'a, 'r> {
         let scope = group.scope();
         let name = scope.name().into_owned();
         let version = scope.version().into_owned();
-        let hash = xxh3_64_with_seed(format!("{name}\0{version}").as_bytes(), self.resource.hash);
-        let scope_labels = [("otel_scope_name".into(), name), ("otel_scope_version".into(), version)];
+        let id = format!("{name}\0{version}");
+        let hash = xxh3_64_with_seed(id.as_bytes(), self.resource.hash);
+        let scope_labels: [Label<'a>; 2] =
+            [("otel_scope_name".into(), name), ("otel_scope_version".into(), version)];
+
         if self.arguments.include_scope_info {
-            let mut labels = self.resource.labels[..2].to_vec();
+            let mut labels = self.resource.identifying_labels();
             labels.extend(scope_labels.clone());
             let attributes = scope.attributes().to_vec();
             labels.extend(
@@ -162,17 +210,21 @@ impl<'a, 'r> Rows<'a, 'r> {
                     .iter()
                     .map(|(key, value)| (names::label(key).into(), value.to_text().into_owned())),
             );
-            self.info("otel_scope_info", "", labels, hash ^ attributes_hash(scope.attributes()) as u64);
+
+            let identity = hash ^ attributes_hash(scope.attributes()) as u64;
+            let point_key = self.keys.add(&format!("otel_scope_info\0{id}"), scope.attributes());
+            self.info("otel_scope_info", "", &labels, identity, point_key);
         }
-        let mut labels = self.resource.labels.clone();
+
+        let mut defaults = self.resource.identifying_labels();
         if self.arguments.include_scope_labels {
-            labels.splice(2..2, scope_labels);
+            defaults.extend(scope_labels);
         }
-        let labels = Rc::new(labels);
+        let labels = Rc::new(SharedLabels::new(&defaults, &self.resource.converted));
         group.metrics().for_each(|metric| self.metric(&metric, &labels, hash));
     }
 
-    fn metric(&mut self, metric: &Metric<'a>, labels: &Rc<Vec<(Cow<'a, str>, String)>>, scope: u64) {
+    fn metric(&mut self, metric: &Metric<'a>, labels: &Rc<SharedLabels>, scope: u64) {
         let Some(points) = metric.points() else { return };
         let is_counter = points.shape == MetricKind::Sum && points.is_monotonic;
         let is_supported = points.temporality == Temporality::CUMULATIVE || !points.shape.has_temporality();
@@ -190,12 +242,10 @@ impl<'a, 'r> Rows<'a, 'r> {
             MetricKind::Summary => MetricType::Summary,
         };
         let metadata = self.metadata(&name, kind, &metric.description(), &unit);
-        let identity = xxh3_64_with_seed(name.as_bytes(), scope);
-        // `job` and `instance` come first, followed by the two scope labels.
-        let overridable = if self.arguments.include_scope_labels { 4 } else { 2 };
-        let family = Rc::new(Family { name, labels: labels.clone(), overridable });
+        let family = Family::new(name, labels.clone(), metadata);
+
         for point in points.iter() {
-            let point = Point::new(point, &family, identity, metadata.clone());
+            let point = Point::new(point, &family, scope, &mut self.keys);
             self.point(&point, is_counter);
         }
     }
@@ -294,15 +344,15 @@ impl<'a, 'r> Rows<'a, 'r> {
     }
 }
 
-impl<'a> Row<'a> {
-    fn new(identity: u64, family: Rc<Family<'a>>) -> Self {
+impl Row<'_> {
+    fn new(identity: u64, family: Rc<Family>, point_key: PointKey) -> Self {
         Self {
             identity,
             family,
             point: DataPoint::default(),
+            point_key,
             extra_label: None,
             suffix: "",
-            metadata: None,
             time: 0,
             value: 0.0,
             is_stale: false,
@@ -316,21 +366,22 @@ impl<'a> Row<'a> {
 /// A data point.
 struct Point<'a> {
     data: DataPoint<'a>,
-    family: Rc<Family<'a>>,
-    metadata: Option<Arc<Metadata>>,
+    family: Rc<Family>,
+    key: PointKey,
     identity: u64,
     time: i64,
     is_stale: bool,
 }
 
 impl<'a> Point<'a> {
-    fn new(data: DataPoint<'a>, family: &Rc<Family<'a>>, seed: u64, metadata: Option<Arc<Metadata>>) -> Self {
-        let pairs = data.attributes().encoded();
-        let identity = pairs.fold(seed, |hash, pair| xxh3_64_with_seed(pair, hash));
+    /// `scope` is the hash of the point's resource and scope.
+    fn new(data: DataPoint<'a>, family: &Rc<Family>, scope: u64, keys: &mut PointKeys) -> Self {
+        let key = keys.add(&family.name, data.attributes());
+        let identity = xxh3_64_with_seed(keys.bytes(key), scope);
         let time = (data.time() / 1_000_000) as i64;
         let is_stale = data.has_no_recorded_value();
 
-        Self { data, family: family.clone(), metadata, identity, time, is_stale }
+        Self { data, family: family.clone(), key, identity, time, is_stale }
     }
 
     fn row(&self, suffix: &'static str, extra_label: Option<(&'static str, f64)>, value: f64) -> Row<'a> {
@@ -342,11 +393,10 @@ impl<'a> Point<'a> {
             point: self.data.clone(),
             extra_label,
             suffix,
-            metadata: self.metadata.clone(),
             time: self.time,
             value,
             is_stale: self.is_stale,
-            ..Row::new(identity, self.family.clone())
+            ..Row::new(identity, self.family.clone(), self.key)
         }
     }
 }

@@ -1,59 +1,65 @@
-//! A cache of series. An SDK exports the same series repeatedly, so their labels are built once, and
-//! downstream components recognise them by their shared chunk.
+//! Arranges rows in recurring chunks. An SDK exports the same series repeatedly, but often in another order.
+//! Sorting lets each export find the chunks of the previous ones, which downstream components recognize too.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use hashbrown::HashMap;
-use model::{Chunk, ChunkBuilder, MAX_CHUNK_SERIES};
-use parking_lot::Mutex;
-use xxhash_rust::xxh3::Xxh3;
+use chunk_cache::PushCache;
+use model::{Chunk, Layout, LayoutBuilder};
 
-use super::rows::Row;
+use super::labels::RowLabels;
+use super::rows::{PointKeys, Row};
 
-/// Chunks, keyed by a hash of the identities of their series.
-#[derive(Default)]
-pub(super) struct ChunkCache(Mutex<HashMap<u64, (Arc<Chunk>, Instant)>>);
-
-impl ChunkCache {
-    /// Returns the chunks for these rows, in order.
-    pub fn for_rows(&self, rows: &[Row<'_>]) -> Vec<Arc<Chunk>> {
-        rows.chunks(MAX_CHUNK_SERIES).flat_map(|rows| self.get_or_build(rows)).collect()
+/// Returns the indexes of the rows, sorted by metric name and attributes. The sort is stable, so the samples
+/// of one series keep their order.
+pub(super) fn sorted_order(rows: &[Row<'_>], keys: &PointKeys) -> Vec<u32> {
+    let mut points = Vec::new();
+    let mut start = 0;
+    for point in rows.chunk_by(|a, b| a.point_key == b.point_key) {
+        let end = start + point.len() as u32; // the request size is limited
+        points.push((keys.bytes(point[0].point_key), start..end));
+        start = end;
     }
 
-    fn get_or_build(&self, rows: &[Row<'_>]) -> Vec<Arc<Chunk>> {
-        let mut hash = Xxh3::new();
-        rows.iter().for_each(|row| hash.update(&row.identity.to_le_bytes()));
-        let hash = hash.digest();
-        if let Some((chunk, last_used)) = self.0.lock().get_mut(&hash) {
-            *last_used = Instant::now();
-            return vec![chunk.clone()];
-        }
-        let chunks = build_chunks(rows);
-        if let [chunk] = &chunks[..] {
-            self.0.lock().insert(hash, (chunk.clone(), Instant::now()));
-        }
-        chunks
-    }
-
-    /// Evicts the chunks that have not been used for the duration `max_idle`.
-    pub fn sweep(&self, max_idle: Duration) {
-        self.0.lock().retain(|_, (_, last_used)| last_used.elapsed() < max_idle);
-    }
+    points.sort_by_key(|(key, _)| *key);
+    points.into_iter().flat_map(|(_, rows)| rows).collect()
 }
 
-/// Builds the chunks for these rows: usually one, or more if the series have unusually many labels.
-fn build_chunks(rows: &[Row<'_>]) -> Vec<Arc<Chunk>> {
-    let mut chunks = Vec::new();
-    let mut builder = ChunkBuilder::default();
-    for row in rows {
-        let labels = row.labels();
-        if builder.push_with_metadata(labels.iter(), row.metadata.as_ref()).is_err() {
-            chunks.push(Arc::new(builder.finish()));
-            // One series always fits into an empty chunk, because the request size is limited.
-            let _ = builder.push_with_metadata(labels.iter(), row.metadata.as_ref());
+/// Returns the series of the rows in this `order`.
+pub(super) fn layout(cache: &PushCache, rows: &[Row<'_>], order: &[u32]) -> Layout {
+    let row = |index: &u32| &rows[*index as usize];
+    let mut labels = RowLabels::default();
+    let mut chunks: Vec<Arc<Chunk>> = Vec::new();
+
+    // Only some exports have `target_info`. In a run with other series, it would cache those twice.
+    let (target_info, others) = order.split_at(order.partition_point(|index| row(index).is_target_info()));
+
+    for mut rest in [target_info, others] {
+        while !rest.is_empty() {
+            let run = cache.next_run(rest.iter().map(|index| row(index).series_key()));
+            let (run_rows, after) = rest.split_at(run.series);
+            rest = after;
+
+            let series = cache.find(run).unwrap_or_else(|| {
+                let built = Arc::new(build(run_rows.iter().map(row), &mut labels));
+                cache.offer(run, &built);
+                built
+            });
+            chunks.extend_from_slice(series.chunks());
         }
     }
-    chunks.push(Arc::new(builder.finish()));
-    chunks
+
+    // Where relabeling merges series or a limit rejects some, the order of the sender decides.
+    Layout::new(chunks).with_ranks((!order.is_sorted()).then(|| order.into()))
+}
+
+fn build<'r, 'a: 'r>(rows: impl Iterator<Item = &'r Row<'a>>, labels: &mut RowLabels) -> Layout {
+    let mut series = LayoutBuilder::default();
+
+    for row in rows {
+        if series.push_with_metadata(labels.of(row).iter(), row.family.metadata.as_ref()).is_err() {
+            // No receiver accepts so many labels. A series without labels fits, and keeps the rows aligned.
+            let _ = series.push(std::iter::empty());
+        }
+    }
+    series.finish()
 }

@@ -8,7 +8,7 @@ use testkit::MockQueue;
 
 use super::*;
 
-/// Converts a request and returns one line per sample.
+/// Converts a request and returns one line per sample, in the order of the request.
 fn samples(arguments: &str, json: &str) -> Vec<String> {
     let collected = MockQueue::default();
     let receiver = MetricsReceiver::new("to");
@@ -19,8 +19,8 @@ fn samples(arguments: &str, json: &str) -> Vec<String> {
     let bridge = Prometheus::new(&arguments, &setup).unwrap();
     let next = Fanout::new(vec![receiver], &setup).unwrap();
     let bytes = from_json(Kind::Metrics, json.as_bytes()).unwrap();
-    // The second pass uses the cached series.
-    for _ in 0..2 {
+    // The third pass uses the cached series.
+    for _ in 0..3 {
         bridge.convert(Telemetry::validate(Kind::Metrics, bytes.clone().into()).unwrap(), &next);
     }
     let line = |batch: &Batch| -> Vec<String> {
@@ -35,14 +35,16 @@ fn samples(arguments: &str, json: &str) -> Vec<String> {
                 histogram(at as u32).unwrap_or_else(|| value.to_string())
             )
         };
-        rows.map(text).collect()
+        let mut lines = Vec::from_iter(rows.map(text).enumerate());
+        lines.sort_by_key(|(row, _)| batch.layout.ranks().map(|ranks| ranks[*row]));
+        lines.into_iter().map(|(_, line)| line).collect()
     };
     let batches = collected.take();
-    let [first, second] = &batches[..] else { panic!("{batches:?}") };
+    let [first, _, third] = &batches[..] else { panic!("{batches:?}") };
     let without_info = |lines: Vec<String>| {
         lines.into_iter().filter(|line| !line.contains("target_info")).collect::<Vec<_>>()
     };
-    assert_eq!(without_info(line(first)), without_info(line(second)));
+    assert_eq!(without_info(line(first)), without_info(line(third)));
     line(first)
 }
 
@@ -152,6 +154,30 @@ fn point_attributes_override_job_and_scope_labels() {
         samples("include_target_info = false\ninclude_scope_labels = true", &request(metric)),
         expected
     );
+}
+
+#[test]
+fn attributes_named_like_generated_labels_keep_their_precedence() {
+    let point = |key: &str| {
+        format!(
+            r#"{{"count":"1","bucketCounts":["1"],"timeUnixNano":"1000000",
+            "attributes":[{{"key":"{key}","value":{{"stringValue":"own"}}}}]}}"#
+        )
+    };
+    let points = ["le", "__name__", "host.name"].map(point).join(",");
+    let metric =
+        format!(r#"{{"name":"d","histogram":{{"aggregationTemporality":2,"dataPoints":[{points}]}}}}"#);
+
+    let arguments = format!("{NO_INFO_LABELS}\nresource_to_telemetry_conversion = true");
+    let expected = [
+        r#"{__name__="d_count", host_name="a", job="shop", le="own", service_name="shop"} 1 1"#,
+        r#"{__name__="d_bucket", host_name="a", job="shop", le="+Inf", service_name="shop"} 1 1"#,
+        r#"{__name__="own", host_name="a", job="shop", service_name="shop"} 1 1"#,
+        r#"{__name__="own", host_name="a", job="shop", le="+Inf", service_name="shop"} 1 1"#,
+        r#"{__name__="d_count", host_name="a", job="shop", service_name="shop"} 1 1"#,
+        r#"{__name__="d_bucket", host_name="a", job="shop", le="+Inf", service_name="shop"} 1 1"#,
+    ];
+    assert_eq!(samples(&arguments, &request(&metric)), expected);
 }
 
 #[test]

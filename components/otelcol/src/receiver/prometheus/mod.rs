@@ -3,7 +3,12 @@
 //!
 //! `job` and `instance` become the resource. The series of a histogram are merged into one point.
 
+mod attributes;
+#[cfg(test)]
+mod cache_tests;
+mod conversion;
 mod discovery;
+mod groups;
 mod points;
 mod target_info;
 
@@ -14,7 +19,7 @@ use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
 use hashbrown::HashMap;
 use model::flow::{Consume as _, CopyCost, Samples};
 use model::source_state::SourceId;
-use model::{Batch, CUSTOM_BUCKETS_SCHEMA, MetricType, SeriesRef};
+use model::{Batch, MetricType, SeriesRef};
 use otlp::{
     Kind, MetricKind, MetricWriter, Origin, Otlp, Part, RequestWriter, ResourceWriter, ScopeGroupWriter,
     ScopeWriter, Telemetry, Temporality,
@@ -23,6 +28,7 @@ use syntax::Block;
 
 use crate::output::DebugMetrics;
 use crate::{Consumer, Output, names};
+use conversion::{Assignment, ChunkCache};
 use points::Points;
 use target_info::{TargetInfo, TargetInfoCache};
 
@@ -54,6 +60,7 @@ pub struct Exports {
 /// The `otelcol.receiver.prometheus` component.
 #[derive(Default)]
 pub struct Prometheus {
+    chunks: ChunkCache,
     target_info: TargetInfoCache,
 }
 
@@ -86,20 +93,29 @@ impl Bridge for Prometheus {
         if batch.is_exemplars_only() {
             return; // OTLP cannot represent an exemplar without a data point
         }
+
+        let (bytes, items) = self.encode(&batch);
+        if items > 0 {
+            next.consume(Telemetry::from_part(
+                Kind::Metrics,
+                Part { bytes: bytes.into(), items, origin: origin_of(&batch), ..Part::default() },
+            ));
+        }
+    }
+
+    fn tick(&self) {
+        self.chunks.sweep();
+    }
+}
+
+impl Prometheus {
+    /// Returns the export request for a batch, and its number of points.
+    fn encode(&self, batch: &Batch) -> (Vec<u8>, usize) {
         let is_report =
             batch.iter().next().is_some_and(|(series, _, _)| report_metadata(series.metric_name()).is_some());
         let scraped_info = if is_report { self.target_info.take(batch.source) } else { Vec::new() };
-        let mut targets: Vec<Target<'_>> = Vec::new();
-        let mut indexes: HashMap<[&str; 2], usize> = HashMap::new();
-        for (row, (series, time, value)) in batch.iter().enumerate() {
-            let key = [series.get("job").unwrap_or_default(), series.get("instance").unwrap_or_default()];
-            let at = *indexes.entry(key).or_insert_with(|| {
-                targets.push(Target::new(key));
-                targets.len() - 1
-            });
-            let details = batch.details.as_deref();
-            targets[at].add(series, &Sample { row: row as u32, time, value, details });
-        }
+        let (assignment, mut targets) = Assignment::new(batch, &self.chunks);
+
         if is_report {
             for target in targets.iter_mut().filter(|target| target.info.is_empty()) {
                 target.info = TargetInfo::find(&scraped_info, target.key);
@@ -109,16 +125,14 @@ impl Bridge for Prometheus {
             let info = with_info.map(|target| TargetInfo::new(target.key, &target.info));
             self.target_info.insert(batch.source, info.collect());
         }
-        let mut out = Vec::with_capacity(batch.len() * 128);
+
+        let points = assignment.points(batch);
         let labels = batch.target.as_ref().map(|target| target.discovered.to_builder()).unwrap_or_default();
         let discovered = discovery::attributes(batch.target.as_deref(), &labels);
-        let items = targets.into_iter().map(|target| target.write(&discovered, &mut out)).sum();
-        if items > 0 {
-            next.consume(Telemetry::from_part(
-                Kind::Metrics,
-                Part { bytes: out.into(), items, origin: origin_of(&batch), ..Part::default() },
-            ));
-        }
+
+        let mut out = Vec::with_capacity(batch.len() * 128);
+        let items = targets.into_iter().map(|target| target.write(&points, &discovered, &mut out)).sum();
+        (out, items)
     }
 }
 
@@ -130,15 +144,6 @@ fn origin_of(batch: &Batch) -> Option<Arc<Origin>> {
     Some(Arc::new(Origin { target: Some(target), ..Origin::default() }))
 }
 
-/// A sample, with access to its histogram, exemplars and created timestamp.
-struct Sample<'a> {
-    row: u32,
-    /// Milliseconds since the epoch.
-    time: i64,
-    value: f64,
-    details: Option<&'a model::Details>,
-}
-
 /// The metrics of a target.
 struct Target<'a> {
     /// Job and instance.
@@ -148,12 +153,12 @@ struct Target<'a> {
     /// The `otel_scope_info` series, whose labels are the attributes of their scopes.
     scope_info: HashMap<[&'a str; 3], SeriesRef<'a>>,
     families: Vec<Family<'a>>,
-    /// The index of each family, by its name, scope and shape.
-    family_indexes: HashMap<(&'a str, [&'a str; 3], u8), usize>,
 }
 
 /// A metric.
 struct Family<'a> {
+    /// The position among the metrics of all targets in the batch.
+    number: usize,
     /// The values of [`SCOPE_LABELS`].
     scope: [&'a str; 3],
     kind: MetricType,
@@ -162,17 +167,12 @@ struct Family<'a> {
     unit: &'a str,
     shape: MetricKind,
     is_monotonic: bool,
-    points: Points<'a>,
 }
 
 /// Returns whether a label is internal or maps to the resource or scope, rather than to a point attribute.
 fn is_reserved_label(name: &str) -> bool {
     matches!(name, "__name__" | "__scheme__" | "__metrics_path__" | "job" | "instance")
         || SCOPE_LABELS.contains(&name)
-}
-
-fn scope_of<'a>(series: &SeriesRef<'a>) -> [&'a str; 3] {
-    SCOPE_LABELS.map(|label| series.get(label).unwrap_or_default())
 }
 
 /// Splits an instance into host and port. A value that is not `host:port` or `[host]:port` is all host.
@@ -190,13 +190,6 @@ fn is_local(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
 }
 
-/// Returns whether relabeling has moved a histogram or summary series out of the family in its metadata.
-/// Such a series cannot be merged into a point, so it is converted as if it had no metadata.
-fn is_renamed(name: &str, kind: MetricType, family: &str) -> bool {
-    matches!(kind, MetricType::Histogram | MetricType::GaugeHistogram | MetricType::Summary)
-        && !matches!(name.strip_prefix(family), Some("" | "_bucket" | "_sum" | "_count" | "_created"))
-}
-
 /// Returns the description and unit of a series that scrapes generate. As in Alloy, only the duration has a
 /// unit: one such as `targets` would rename `up` to `up_targets` on conversion back to Prometheus.
 fn report_metadata(name: &str) -> Option<(&'static str, &'static str)> {
@@ -212,87 +205,13 @@ fn report_metadata(name: &str) -> Option<(&'static str, &'static str)> {
     })
 }
 
-/// Returns whether a series is generated by `extra_metrics`. These have no metadata in Alloy.
-fn is_extra_report(name: &str) -> bool {
-    matches!(name, "scrape_timeout_seconds" | "scrape_sample_limit" | "scrape_body_size_bytes")
-}
-
 impl<'a> Target<'a> {
     fn new(key: [&'a str; 2]) -> Self {
-        Self {
-            key,
-            info: Vec::new(),
-            scope_info: HashMap::new(),
-            family_indexes: HashMap::new(),
-            families: Vec::new(),
-        }
+        Self { key, info: Vec::new(), scope_info: HashMap::new(), families: Vec::new() }
     }
 
-    fn add(&mut self, series: SeriesRef<'a>, sample: &Sample<'_>) {
-        let name = series.metric_name();
-        if name == "target_info" {
-            self.info = series.iter().filter(|(name, _)| !is_reserved_label(name)).collect();
-            return;
-        }
-        if name == "otel_scope_info" {
-            self.scope_info.insert(scope_of(&series), series);
-            return;
-        }
-        let (scope, report) = (scope_of(&series), report_metadata(name));
-        // The `_created` series of a histogram or summary has no metadata and follows its other series.
-        if let Some(family) = self.families.last_mut()
-            && matches!(family.shape, MetricKind::Histogram | MetricKind::Summary)
-            && family.scope == scope
-            && series.metadata().is_none_or(|metadata| metadata.kind == MetricType::Unknown)
-            && name.strip_prefix(family.name) == Some("_created")
-        {
-            family.points.add(series, "_created", sample);
-            return;
-        }
-        let metadata = series
-            .metadata()
-            .filter(|metadata| !is_renamed(name, metadata.kind, &metadata.family) && !is_extra_report(name));
-        let kind = if report.is_some() {
-            MetricType::Gauge
-        } else {
-            metadata.map_or(MetricType::Unknown, |metadata| metadata.kind)
-        };
-        // Classic histogram series have a suffix, so a series with the bare family name is a native
-        // histogram.
-        let has_bare_name =
-            kind == MetricType::Histogram && metadata.is_some_and(|metadata| *metadata.family == *name);
-        let native = sample.details.and_then(|details| details.histogram(sample.row));
-        let is_native = native.map_or(has_bare_name, |histogram| histogram.schema != CUSTOM_BUCKETS_SCHEMA);
-        let (shape, is_monotonic) = match kind {
-            _ if is_native => (MetricKind::Exponential, false),
-            _ if native.is_some() => (MetricKind::Histogram, false),
-            MetricType::Counter => (MetricKind::Sum, true),
-            MetricType::Info | MetricType::StateSet => (MetricKind::Sum, false),
-            MetricType::Histogram => (MetricKind::Histogram, false),
-            MetricType::Summary => (MetricKind::Summary, false),
-            MetricType::Gauge | MetricType::Unknown | MetricType::GaugeHistogram => {
-                (MetricKind::Gauge, false)
-            }
-        };
-        let is_merged = matches!(shape, MetricKind::Histogram | MetricKind::Summary);
-        let family = match kind {
-            MetricType::Info => name.strip_suffix("_info").unwrap_or(name),
-            MetricType::GaugeHistogram => name.strip_suffix("_bucket").unwrap_or(name),
-            _ => metadata.filter(|_| is_merged).map_or(name, |metadata| &metadata.family),
-        };
-        let at = *self.family_indexes.entry((family, scope, shape as u8)).or_insert_with(|| {
-            let (help, unit) = metadata.map_or(("", ""), |metadata| (&*metadata.help, &*metadata.unit));
-            let (help, unit) = report.unwrap_or((help, unit));
-            let kind = if native.is_some() { MetricType::Histogram } else { kind };
-            let points = Points::new(shape);
-            self.families.push(Family { scope, kind, name: family, help, unit, shape, is_monotonic, points });
-            self.families.len() - 1
-        });
-        self.families[at].points.add(series, &name[family.len().min(name.len())..], sample);
-    }
-
-    /// Writes a `ResourceMetrics` and returns its number of points.
-    fn write(mut self, discovered: &[(&str, &str)], out: &mut Vec<u8>) -> usize {
+    /// Writes a `ResourceMetrics` and returns its number of points. `points` has those of each family.
+    fn write(mut self, points: &[Points<'_>], discovered: &[(&str, &str)], out: &mut Vec<u8>) -> usize {
         self.families.sort_by_key(|family| family.scope); // The sort is stable.
         if self.families.is_empty() {
             return 0;
@@ -302,19 +221,27 @@ impl<'a> Target<'a> {
             group.resource(|resource| self.write_resource(discovered, resource));
 
             let scopes = self.families.chunk_by(|a, b| a.scope == b.scope);
-            scopes.map(|families| group.scope_group(|group| self.write_scope_group(families, group))).sum()
+            scopes
+                .map(|families| group.scope_group(|group| self.write_scope_group(families, points, group)))
+                .sum()
         })
     }
 
     /// Writes families that have the same scope, and returns their number of points.
-    fn write_scope_group(&self, families: &[Family<'_>], group: &mut ScopeGroupWriter<'_>) -> usize {
+    fn write_scope_group(
+        &self,
+        families: &[Family<'_>],
+        points: &[Points<'_>],
+        group: &mut ScopeGroupWriter<'_>,
+    ) -> usize {
         let key = families[0].scope;
         let [.., schema_url] = key;
 
         group.scope(|scope| self.write_scope(key, scope));
-        let points = families.iter().map(|family| group.metric(|metric| family.write(metric))).sum();
+        let write = |family: &Family<'_>| group.metric(|metric| family.write(&points[family.number], metric));
+        let written = families.iter().map(write).sum();
         group.schema_url(schema_url);
-        points
+        written
     }
 
     fn write_scope(&self, key: [&str; 3], scope: &mut ScopeWriter<'_>) {
@@ -356,7 +283,7 @@ impl<'a> Target<'a> {
 
 impl Family<'_> {
     /// Writes a `Metric` and returns its number of points.
-    fn write(&self, metric: &mut MetricWriter<'_>) -> usize {
+    fn write(&self, points: &Points<'_>, metric: &mut MetricWriter<'_>) -> usize {
         let unit = names::unit(self.unit);
         if !self.name.is_empty() {
             metric.name(self.name);
@@ -368,19 +295,19 @@ impl Family<'_> {
             metric.unit(&unit);
         }
 
-        let points = metric.data(self.shape, |data| {
-            let points = self.points.write(data);
+        let written = metric.data(self.shape, |data| {
+            let written = points.write(data);
             if self.shape.has_temporality() {
                 data.temporality(Temporality::CUMULATIVE);
             }
             if self.is_monotonic {
                 data.monotonic();
             }
-            points
+            written
         });
 
         metric.attribute("prometheus.type", &self.kind.name().into());
-        points
+        written
     }
 }
 

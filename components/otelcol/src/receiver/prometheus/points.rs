@@ -2,26 +2,61 @@
 
 use hashbrown::HashMap;
 use model::stale::is_stale;
-use model::{Counts, Exemplar, Histogram, SeriesRef, Span};
+use model::{Counts, Details, Exemplar, Histogram, Span};
 use otlp::{
     BucketsWriter, ExemplarWriter, ExponentialPointWriter, HistogramPointWriter, MetricDataWriter,
-    MetricKind, NO_RECORDED_VALUE, NumberPointWriter, SummaryPointWriter, Value,
+    MetricKind, NO_RECORDED_VALUE, NumberPointWriter, SummaryPointWriter,
 };
 
-use super::{Sample, is_reserved_label};
+use super::attributes::RowAttributes;
+
+/// A sample, with access to its histogram, exemplars and created timestamp.
+pub(super) struct Sample<'a> {
+    pub row: u32,
+    /// Milliseconds since the epoch.
+    pub time: i64,
+    pub value: f64,
+    pub details: Option<&'a Details>,
+}
+
+/// What a sample contributes to its point.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// The whole point.
+    Value,
+    Sum,
+    Count,
+    Created,
+    /// A bucket or a quantile.
+    Part,
+}
+
+impl Role {
+    /// `suffix` is the part of the series' name after the family name.
+    pub fn new(shape: MetricKind, suffix: &str) -> Self {
+        match suffix {
+            _ if !matches!(shape, MetricKind::Histogram | MetricKind::Summary) => Self::Value,
+            "_sum" => Self::Sum,
+            "_count" => Self::Count,
+            "_created" => Self::Created,
+            _ => Self::Part,
+        }
+    }
+}
 
 /// The data points of one metric.
 pub(super) struct Points<'a> {
     shape: MetricKind,
     points: Vec<Point<'a>>,
-    /// The index of each histogram or summary point, by its labels.
-    indexes: HashMap<Vec<(&'a str, &'a str)>, usize>,
+    /// The index of each histogram or summary point, by its encoded attributes.
+    indexes: HashMap<Vec<u8>, usize>,
+    /// The attributes of the latest sample of such a point, and the point's index.
+    latest: Option<(RowAttributes<'a>, usize)>,
 }
 
 /// A data point.
 struct Point<'a> {
-    /// The labels, without `le` or `quantile`.
-    labels: Vec<(&'a str, &'a str)>,
+    attributes: RowAttributes<'a>,
     time: i64,
     created: Option<i64>,
     is_stale_marker: bool,
@@ -31,55 +66,55 @@ struct Point<'a> {
     sum: Option<f64>,
     /// Pairs of bucket bound and cumulative count, or of quantile and value.
     parts: Vec<(f64, f64)>,
-    histogram: Option<Histogram>,
-    exemplars: Vec<Exemplar>,
+    histogram: Option<&'a Histogram>,
+    exemplars: Vec<&'a Exemplar>,
 }
 
 impl<'a> Points<'a> {
     pub fn new(shape: MetricKind) -> Self {
-        Self { shape, points: Vec::new(), indexes: HashMap::new() }
+        Self { shape, points: Vec::new(), indexes: HashMap::new(), latest: None }
     }
 
-    /// Adds a sample. `suffix` is the part of its name after the family name.
-    pub fn add(&mut self, series: SeriesRef<'a>, suffix: &str, sample: &Sample<'_>) {
-        let bound_label = match self.shape {
-            MetricKind::Histogram => "le",
-            MetricKind::Summary => "quantile",
-            _ => "",
-        };
-        let labels: Vec<_> =
-            series.iter().filter(|(name, _)| !is_reserved_label(name) && *name != bound_label).collect();
-        let is_single = bound_label.is_empty();
-        let existing = if is_single { None } else { self.indexes.get(&labels).copied() };
-        let at = existing.unwrap_or_else(|| {
-            if !is_single {
-                self.indexes.insert(labels.clone(), self.points.len());
-            }
-            self.points.push(Point::new(labels, sample.time));
-            self.points.len() - 1
-        });
-        let point = &mut self.points[at];
-        point.is_stale_marker |= is_stale(sample.value);
-        match suffix {
-            "_sum" if !is_single => point.sum = Some(sample.value),
-            "_count" if !is_single => point.count = Some(sample.value),
-            "_created" if !is_single => point.created = Some((sample.value * 1000.0) as i64),
-            _ if !is_single => {
-                let bound = series.get(bound_label).and_then(go_compat::float::parse);
-                point.parts.extend(bound.map(|bound: f64| (bound, sample.value)));
-            }
-            _ => point.value = sample.value,
+    /// Adds a sample.
+    pub fn add(&mut self, attributes: RowAttributes<'a>, role: Role, sample: &Sample<'a>) {
+        let index = if role == Role::Value { self.points.len() } else { self.merged_index(attributes) };
+        if index == self.points.len() {
+            self.points.push(Point::new(attributes, sample.time));
         }
+
+        let point = &mut self.points[index];
+        point.is_stale_marker |= is_stale(sample.value);
+        match role {
+            Role::Value => point.value = sample.value,
+            Role::Sum => point.sum = Some(sample.value),
+            Role::Count => point.count = Some(sample.value),
+            Role::Created => point.created = Some((sample.value * 1000.0) as i64),
+            Role::Part => point.parts.extend(attributes.bound.map(|bound| (bound, sample.value))),
+        }
+
         if let Some(details) = sample.details {
             match details.histogram(sample.row) {
                 Some(histogram) if self.shape == MetricKind::Histogram => point.set_custom_buckets(histogram),
-                histogram => point.histogram = histogram.cloned(),
+                histogram => point.histogram = histogram,
             }
             point.created = details.created(sample.row).or(point.created);
-            point
-                .exemplars
-                .extend(details.exemplars(sample.row).iter().map(|(_, exemplar)| exemplar.clone()));
+            point.exemplars.extend(details.exemplars(sample.row).iter().map(|(_, exemplar)| exemplar));
         }
+    }
+
+    /// Returns the index of the histogram or summary point with these attributes. For a new point, it is the
+    /// next unused one.
+    fn merged_index(&mut self, attributes: RowAttributes<'a>) -> usize {
+        if let Some((_, index)) = self.latest.filter(|(latest, _)| latest.is_shared_with(attributes)) {
+            return index;
+        }
+
+        let mut key = Vec::with_capacity(attributes.fields().map(<[u8]>::len).sum());
+        attributes.fields().for_each(|field| key.extend_from_slice(field));
+
+        let index = *self.indexes.entry(key).or_insert(self.points.len());
+        self.latest = Some((attributes, index));
+        index
     }
 
     /// Writes the points and returns their number.
@@ -99,9 +134,9 @@ impl<'a> Points<'a> {
 }
 
 impl<'a> Point<'a> {
-    fn new(labels: Vec<(&'a str, &'a str)>, time: i64) -> Self {
+    fn new(attributes: RowAttributes<'a>, time: i64) -> Self {
         Self {
-            labels,
+            attributes,
             time,
             created: None,
             is_stale_marker: false,
@@ -137,10 +172,6 @@ impl<'a> Point<'a> {
         (self.count, self.sum) = (Some(counts.total()), Some(*sum));
     }
 
-    fn attributes(&self) -> impl Iterator<Item = (&str, Value<'_>)> {
-        self.labels.iter().map(|(name, value)| (*name, Value::from(*value)))
-    }
-
     fn write_number(&self, out: &mut NumberPointWriter<'_>) {
         if let Some(created) = self.created {
             out.start_time(nanos(created));
@@ -150,7 +181,7 @@ impl<'a> Point<'a> {
             out.as_double(self.value);
         }
 
-        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        self.attributes.fields().for_each(|field| out.append(field));
         for exemplar in &self.exemplars {
             out.exemplar(|out| write_exemplar(exemplar, out));
         }
@@ -185,7 +216,7 @@ impl<'a> Point<'a> {
         }));
         out.explicit_bounds(parts.iter().map(|(bound, _)| *bound));
 
-        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        self.attributes.fields().for_each(|field| out.append(field));
         for exemplar in &self.exemplars {
             out.exemplar(|out| write_exemplar(exemplar, out));
         }
@@ -213,14 +244,14 @@ impl<'a> Point<'a> {
             });
         }
 
-        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        self.attributes.fields().for_each(|field| out.append(field));
         if self.is_stale_marker {
             out.flags(NO_RECORDED_VALUE);
         }
     }
 
     fn write_exponential(&self, out: &mut ExponentialPointWriter<'_>) {
-        self.attributes().for_each(|(key, value)| out.attribute(key, &value));
+        self.attributes.fields().for_each(|field| out.append(field));
         if self.is_stale_marker {
             out.flags(NO_RECORDED_VALUE);
         }
@@ -229,7 +260,7 @@ impl<'a> Point<'a> {
         }
         out.time(nanos(self.time));
 
-        let Some(histogram) = self.histogram.as_ref().filter(|_| !self.is_stale_marker) else { return };
+        let Some(histogram) = self.histogram.filter(|_| !self.is_stale_marker) else { return };
         let (zero, positive, negative) = absolute_counts(&histogram.counts);
         out.count(histogram.counts.total() as u64);
         out.sum(histogram.sum);
