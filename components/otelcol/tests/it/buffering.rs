@@ -90,8 +90,17 @@ async fn assert_flushes_everything<T: Transform<Signal = Otlp>>(
 }
 
 #[tokio::test(start_paused = true)]
-async fn tail_sampling_waits_for_capacity_at_shutdown_and_reload() {
-    assert_flushes_everything::<TailSampling>(SAMPLE_ALL, &large_spans(), ITEMS).await;
+async fn tail_sampling_waits_for_capacity_at_shutdown_after_a_reload() {
+    let queue = MockQueue::default();
+    let (source, scope) = (format!("{SAMPLE_ALL}\n{OUTPUT}"), scope(&queue.input()));
+    let processor = RunningComponent::stateless::<TransformComponent<TailSampling>>(&source, &scope);
+    large_spans().into_iter().for_each(|spans| processor.input().consume(spans));
+
+    processor.reload::<TransformComponent<TailSampling>>(&format!("num_traces = 500\n{source}"), &scope);
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    assert_eq!(queue.0.lock().accepted, 0);
+
+    tokio::join!(processor.stop(), queue.drain(ITEMS));
 }
 
 #[tokio::test(start_paused = true)]
@@ -105,12 +114,57 @@ async fn interval_waits_for_capacity_at_shutdown_and_reload() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn connectors_wait_for_capacity_at_shutdown_and_reload() {
+async fn host_info_waits_for_capacity_at_shutdown_and_reload() {
     let (spans, hourly) = (large_spans(), "metrics_flush_interval = \"1h\"");
-    let histogram = format!("{hourly}\nhistogram {{ explicit {{}} }}");
-    assert_flushes_everything::<SpanMetrics>(&histogram, &spans, 2 * ITEMS).await;
-    assert_flushes_everything::<ServiceGraph>(hourly, &spans, 4 * ITEMS).await;
     assert_flushes_everything::<HostInfo>(hourly, &spans, ITEMS).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn servicegraph_waits_for_capacity_at_shutdown() {
+    let queue = MockQueue::default();
+    let connector =
+        RunningComponent::stateless::<TransformComponent<ServiceGraph>>(OUTPUT, &scope(&queue.input()));
+    large_spans().into_iter().for_each(|spans| connector.input().consume(spans));
+
+    // Each of the four metrics has a zero and a value.
+    tokio::join!(connector.stop(), queue.drain(8 * ITEMS));
+}
+
+#[tokio::test(start_paused = true)]
+async fn spanmetrics_waits_for_capacity_at_shutdown_and_when_a_reload_ends_its_series() {
+    let source = format!("metrics_flush_interval = \"1h\"\nhistogram {{ explicit {{}} }}\n{OUTPUT}");
+    // Each span has two series, and each series a zero and a value.
+    let points = 4 * ITEMS;
+
+    for reloads in [false, true] {
+        let queue = MockQueue::default();
+        let scope = scope(&queue.input());
+        let connector = RunningComponent::stateless::<TransformComponent<SpanMetrics>>(&source, &scope);
+        large_spans().into_iter().for_each(|spans| connector.input().consume(spans));
+
+        if reloads {
+            connector
+                .reload::<TransformComponent<SpanMetrics>>(&format!("namespace = \"a\"\n{source}"), &scope);
+            queue.drain(points).await;
+        } else {
+            tokio::join!(connector.stop(), queue.drain(points));
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn components_that_combine_within_a_batch_hold_nothing_that_a_reload_could_lose() {
+    fn assert_forwards_at_once<T: Transform<Signal = Otlp>>(settings: &str, expected: usize) {
+        let queue = MockQueue::default();
+        let source = format!("{settings}\n{OUTPUT}");
+        let component = RunningComponent::stateless::<TransformComponent<T>>(&source, &scope(&queue.input()));
+
+        component.input().consume(telemetry(Kind::Traces, 3));
+        assert_eq!(queue.0.lock().accepted, expected, "{}", T::NAME);
+    }
+
+    assert_forwards_at_once::<Count>("", 1);
+    assert_forwards_at_once::<otelcol_components::processor::groupbyattrs::GroupByAttrs>("keys = [\"a\"]", 3);
 }
 
 #[tokio::test(start_paused = true)]

@@ -133,7 +133,8 @@ fn servicegraph_pairs_client_and_server_spans() {
         ("alone", span("0000000000000003", "0000000000000009", 2, 15)),
     ];
     let output = run_connector::<ServiceGraph>("dimensions = [\"method\"]", Kind::Metrics, &spans);
-    let metrics = metrics(&output, 0);
+    // The first resource has the zeros.
+    let metrics = metrics(&output, 1);
     let names: Vec<&str> = metrics.iter().map(|metric| metric["name"].as_str().unwrap()).collect();
     assert_eq!(
         names,

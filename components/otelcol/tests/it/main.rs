@@ -19,6 +19,7 @@ mod redaction;
 mod request_limits;
 mod results;
 mod signaltometrics;
+mod span_metrics_series;
 mod support;
 mod syslog_exporter;
 mod transport;

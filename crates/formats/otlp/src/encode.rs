@@ -242,6 +242,19 @@ impl Histogram {
         }
     }
 
+    /// Returns a histogram with the same bounds or scale, and no observations.
+    #[must_use]
+    pub fn cleared(&self) -> Self {
+        match self {
+            Self::Explicit(buckets) => {
+                Self::Explicit(Buckets { sum: 0.0, counts: vec![0; buckets.counts.len()] })
+            }
+            &Self::Exponential(Exponential { max_size, scale, .. }) => {
+                Self::Exponential(Exponential { max_size, scale, ..Exponential::default() })
+            }
+        }
+    }
+
     /// Returns the metric type.
     #[must_use]
     pub const fn shape(&self) -> MetricKind {

@@ -30,8 +30,8 @@ pub struct SeriesUsage {
 }
 
 impl IdleEviction {
-    /// Records that all series were emitted. A series is idle after two flushes without input. The first may
-    /// have emitted only the initial 0 of a counter.
+    /// Records that all series were emitted. A series is idle after two flushes without input, so that one
+    /// with input in every interval never is.
     pub fn record_flush(&mut self, now: Instant) {
         self.idle_before = self.last_flush.replace(now);
     }

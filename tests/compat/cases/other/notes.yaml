@@ -105,6 +105,9 @@ differences:
     reason: "It never drops more samples than Alloy, and its memory is bounded."
   - summary: "`otelcol.exporter.prometheus` merges an explicit histogram bound of `+Inf` with the implicit one. Alloy writes the bucket twice."
     reason: "A series has one sample per timestamp, and Prometheus rejects a native histogram with this bound."
+  - summary: "`otelcol.connector.spanmetrics` and `servicegraph` start each cumulative series at the previous flush, and send a zero for that time
+      before its first value. Alloy's `spanmetrics` sends 0 in place of a counter's first value. Its histograms and service graphs have no zero."
+    reason: "`rate()` and `histogram_quantile()` include the first interval of every series, also after a restart. The cases compare the latest values."
   - summary: "`otelcol.connector.spanmetrics` accepts a dimension that is listed twice, and writes the attribute once. Alloy rejects a repeated
       `dimension` block."
     reason: "The intent is unambiguous."

@@ -2,23 +2,27 @@
 
 mod arguments;
 mod eviction;
+mod output;
+mod reload;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Flush, IdleEviction, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use model::key_index::KeyIndex;
-use otlp::encode::{self, EncodedAttributes, Exemplar, Histogram, TimeRange};
-use otlp::{Kind, MetricKind, Otlp, Resource, ResourceWriter, ScopeGroup, Span, Telemetry};
+use otlp::encode::{EncodedAttributes, Exemplar, Histogram};
+use otlp::{Kind, Otlp, Resource, ResourceWriter, ScopeGroup, Span, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 
 use super::dimensions::Dimensions;
+use super::flush_clock::FlushClock;
 use super::{duration, now};
 use crate::processor::consistent::adjusted_count;
-use crate::tenant::{self, Tenant, TenantKeys};
+use crate::tenant::{Tenant, TenantKeys};
 use crate::{Consumer, Exports, expansion, flush};
 pub use arguments::Arguments;
 use arguments::Temporality;
@@ -47,7 +51,11 @@ pub struct SpanMetrics {
     event_dimensions: Dimensions,
     bounds: Arc<[f64]>,
     instance: String,
-    state: Mutex<State>,
+    /// Shared with the previous instance, if a reload has kept the series.
+    state: Arc<Mutex<State>>,
+    /// Whether the next instance has kept the series, and emits them.
+    is_superseded: AtomicBool,
+    clock: FlushClock,
     series: IntGauge,
     limit: StateLimit,
     tenant_keys: TenantKeys,
@@ -60,8 +68,8 @@ struct State {
     resources: Resources,
     eviction: IdleEviction,
     last_flush: Instant,
-    /// The time of the last flush as a data point timestamp.
-    flushed_at: u64,
+    /// Whether spans have arrived since the last flush.
+    has_new_spans: bool,
 }
 
 /// The series of a resource.
@@ -112,14 +120,13 @@ struct Series<T> {
     /// The attributes of the first span with their original types, if they differ from the key.
     typed: Option<EncodedAttributes>,
     value: T,
-    start: u64,
+    /// The start time. It is `None` until the first flush of the series.
+    start: Option<u64>,
     last_used: Instant,
     exemplars: Vec<Exemplar>,
     exemplar_charges: Vec<StateCharge>,
     /// `None` for the overflow series.
     charge: Option<StateCharge>,
-    /// Whether the series has not been emitted yet.
-    is_new: bool,
     /// Whether the series collects the spans beyond the cardinality limit.
     is_overflow: bool,
 }
@@ -145,17 +152,30 @@ impl Transform for SpanMetrics {
             event_dimensions: dimensions(&arguments.events.dimension)?,
             bounds: arguments.histogram.bounds().into(),
             instance: format!("{:032x}", rand::random::<u128>()),
-            state: Mutex::new(State {
+            state: Arc::new(Mutex::new(State {
                 resources: HashMap::new(),
                 eviction: IdleEviction::default(),
                 last_flush: Instant::now(),
-                flushed_at: now(),
-            }),
+                has_new_spans: false,
+            })),
+            is_superseded: AtomicBool::new(false),
+            clock: FlushClock::new(),
             series: series.map_err(BuildError::new)?,
             limit: StateLimit::new(setup, "series", 4)?,
             tenant_keys: TenantKeys::default(),
             arguments: arguments.clone(),
         })
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        self.instance.clone_from(&previous.instance);
+        // Even series that restart must follow the last flush of the previous instance.
+        self.clock = previous.clock.clone();
+
+        if self.can_continue(previous) {
+            self.state = previous.state.clone();
+            previous.is_superseded.store(true, Relaxed);
+        }
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -175,32 +195,29 @@ impl Transform for SpanMetrics {
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         let mut state = self.state.lock();
-        if flush == Flush::Due && state.last_flush.elapsed() < self.arguments.metrics_flush_interval {
+        let is_due = match flush {
+            Flush::Due => state.last_flush.elapsed() >= self.arguments.metrics_flush_interval,
+            // A shutdown flushes twice. Repeating all values could exceed its deadline.
+            Flush::All => state.has_new_spans,
+        };
+        if !is_due || self.is_superseded.load(Relaxed) {
             return;
         }
 
-        let start_at_zero = flush == Flush::Due && !self.is_delta();
-        let mut output = Telemetry::empty(Kind::Metrics);
-        for (tenant, resources) in
-            tenant::group(state.resources.iter().map(|((tenant, _), series)| (tenant, series)))
-        {
-            let mut out = Vec::new();
-            let points = resources.iter().map(|series| self.write(series, start_at_zero, &mut out)).sum();
-            output.push(tenant.part(out, points));
-        }
-        let points = output.items();
-        self.series.set(points as i64);
+        let output = self.emit(&mut state.resources);
+        self.series.set(state.resources.values().map(ResourceSeries::len).sum::<usize>() as i64);
 
         if self.is_delta() {
             state.resources.clear();
         }
         self.expire(&mut state);
-        state.resources.values_mut().for_each(ResourceSeries::mark_emitted);
         state.eviction.record_flush(Instant::now());
         self.yield_to_others(memory::budget(), &mut state);
-        (state.last_flush, state.flushed_at) = (Instant::now(), now());
+        state.last_flush = Instant::now();
+        state.has_new_spans = false;
         drop(state);
-        if points > 0 {
+
+        if output.items() > 0 {
             flush::forward(output, next);
         }
     }
@@ -213,6 +230,7 @@ impl SpanMetrics {
 
     fn record_spans(&self, tenant: &Tenant, telemetry: &Telemetry) {
         let mut state = self.state.lock();
+        state.has_new_spans = true;
         let State { resources, eviction, .. } = &mut *state;
         let mut pairs = EncodedAttributes::default();
         let mut budget = expansion::connector_limit(telemetry.len());
@@ -372,7 +390,8 @@ impl SpanMetrics {
                 } else {
                     pairs.push(OVERFLOW, &otlp::Value::Bool(true));
                 }
-                let size = pairs.size();
+                // The first flush of a cumulative series has two points.
+                let size = pairs.size() * if self.is_delta() { 1 } else { 2 };
                 let new = || {
                     *budget = budget.saturating_sub(size);
                     0
@@ -437,12 +456,11 @@ impl SpanMetrics {
         let series = table.entry(pairs).or_insert_with(|| Series {
             typed: typed.as_ref().map(with_unique_names),
             value: new(),
-            start: now(),
+            start: None,
             last_used: Instant::now(),
             exemplars: vec![],
             exemplar_charges: vec![],
             charge,
-            is_new: true,
             is_overflow,
         });
         series.last_used = Instant::now();
@@ -469,61 +487,12 @@ impl SpanMetrics {
             resource.events.retain(|_, entry| is_fresh(entry.last_used, series));
         }
     }
-
-    /// Writes the metrics of a resource and returns the number of points. If `start_at_zero` is set, new sums
-    /// are written as 0.
-    fn write(&self, resource: &ResourceSeries, start_at_zero: bool, out: &mut Vec<u8>) -> usize {
-        let end = now();
-        let temporality =
-            if self.is_delta() { otlp::Temporality::DELTA } else { otlp::Temporality::CUMULATIVE };
-        let Arguments { namespace, histogram, .. } = &self.arguments;
-        let metric_name =
-            |name: &str| if namespace.is_empty() { name.to_owned() } else { format!("{namespace}.{name}") };
-        let counts = |name: &str, table: &Table<u64>, out: &mut Vec<u8>| {
-            if table.is_empty() {
-                return;
-            }
-            encode::metric(&metric_name(name), ["", ""], (MetricKind::Sum, temporality), out, |out| {
-                for (key, Series { typed, value, start, exemplars, is_new, .. }) in table {
-                    let pairs = typed.as_ref().unwrap_or(key);
-                    // A sum starts at 0 because Prometheus could not otherwise detect the first increase.
-                    let value = if *is_new && start_at_zero { 0 } else { *value };
-                    encode::count(pairs, TimeRange { start: *start, end }, value, exemplars, out);
-                }
-            });
-        };
-        encode::resource(&resource.resource_message, "spanmetricsconnector", out, |out| {
-            counts("calls", &resource.calls, out);
-            if let Some(first) = resource.durations.values().next() {
-                let shape = (first.value.shape(), temporality);
-                encode::metric(&metric_name("duration"), ["", histogram.unit.as_str()], shape, out, |out| {
-                    for (key, Series { typed, value, start, exemplars, .. }) in &resource.durations {
-                        let pairs = typed.as_ref().unwrap_or(key);
-                        value.write(pairs, TimeRange { start: *start, end }, exemplars, &self.bounds, out);
-                    }
-                });
-            }
-            counts("events", &resource.events, out);
-        });
-        resource.calls.len() + resource.durations.len() + resource.events.len()
-    }
-}
-
-impl<T> Series<T> {
-    fn clear_exemplars(&mut self) {
-        self.exemplars = Vec::new();
-        self.exemplar_charges = Vec::new();
-    }
 }
 
 impl ResourceSeries {
-    /// Marks all series as emitted and clears their exemplars, so that each exemplar is emitted once.
-    fn mark_emitted(&mut self) {
-        self.durations.values_mut().for_each(Series::clear_exemplars);
-        for series in self.calls.values_mut().chain(self.events.values_mut()) {
-            series.clear_exemplars();
-            series.is_new = false;
-        }
+    /// Returns the number of series.
+    fn len(&self) -> usize {
+        self.calls.len() + self.durations.len() + self.events.len()
     }
 }
 

@@ -95,7 +95,7 @@ fn idle_series_of_a_live_resource_yield_to_its_new_ones() {
 }
 
 #[test]
-fn counter_that_was_only_emitted_as_zero_is_not_evicted() {
+fn series_with_spans_in_the_previous_period_is_not_evicted() {
     static BUDGET: memory::Budget = memory::Budget::new(1 << 20);
     let fixture = Fixture::new(&BUDGET);
     fixture.send("first", 0..1);
