@@ -46,6 +46,7 @@ const PARSERS: &[Parser] = &[
         seeds: || texts(&["28 <13>1 - h a - - [b c=\"d\"] e\n<13>Apr  1 12:00:00 h a[1]: b\0"]),
     },
     Parser { name: "pprof", run: pyroscope_components::scrape::fuzz, seeds: pprof_seeds },
+    Parser { name: "forwarding", run: otelcol_components::fuzz_forwarding, seeds: forwarding_seeds },
     Parser { name: "queues", run: queues, seeds: queue_seeds },
     Parser { name: "scrape-peers", run: scrape_peers, seeds: scrape_peer_seeds },
     Parser {
@@ -170,6 +171,16 @@ fn pprof_seeds() -> Vec<Vec<u8>> {
     let strings = join![field(6, ""), field(6, "alloc_objects"), field(6, "count")];
     let state = join![words(&[1]), b"\x21\0\0\0\x01", words(&[1, 2, 3, 4])];
     vec![join![sample_type, sample, location, function, strings], state]
+}
+
+/// Input with a client's metadata, a kept trace, an open trace and an unpaired span.
+fn forwarding_seeds() -> Vec<Vec<u8>> {
+    let request = b"\x06\x0a\x04\x12\x02\x12\0";
+    vec![
+        join![b"\x01\0\x01\x04\x7f\0\0\x01\0\0\x01\x01a\x01b\0", request],
+        join![b"\x02\x01\x01t\0\x01\x01t\x01\x01\x05\0", request],
+        join![b"\x01\x01\0\x01t\x01s\x01\x01a\x05\0\0\0\0\x01\x01\x01k\x01v"],
+    ]
 }
 
 fn queues(data: &[u8]) {

@@ -7,6 +7,7 @@ pub mod auth;
 mod batch_limit;
 pub mod beyla;
 mod client;
+mod clustering;
 pub mod connector;
 mod expansion;
 pub mod exporter;
@@ -34,6 +35,9 @@ use push_source::PushComponent;
 use sink::WriterComponent;
 
 use auth::Authentication;
+use clustering::Clustered;
+#[doc(hidden)]
+pub use clustering::fuzz as fuzz_forwarding;
 pub use output::{Exports, Output};
 use processor::counted::Counted;
 use receiver::polling::Polling;
@@ -53,9 +57,9 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<beyla::Beyla>(Replicas::Local),
     Registration::of::<TransformComponent<connector::count::Count>>(Replicas::Local),
     Registration::of::<TransformComponent<connector::host_info::HostInfo>>(Replicas::Stateful(Related::Host)),
-    Registration::of::<TransformComponent<connector::servicegraph::ServiceGraph>>(Replicas::Stateful(
-        Related::Trace,
-    )),
+    Registration::of::<TransformComponent<Clustered<connector::servicegraph::ServiceGraph>>>(
+        Replicas::Routed(Related::Trace),
+    ),
     Registration::of::<TransformComponent<connector::signaltometrics::SignalToMetrics>>(Replicas::Local),
     Registration::of::<TransformComponent<connector::spanlogs::SpanLogs>>(Replicas::Local),
     Registration::of::<TransformComponent<connector::spanmetrics::SpanMetrics>>(Replicas::Stateful(
@@ -78,8 +82,8 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<TransformComponent<Counted<processor::cumulativetodelta::CumulativeToDelta>>>(
         Replicas::Stateful(Related::Series),
     ),
-    Registration::of::<TransformComponent<processor::deltatocumulative::DeltaToCumulative>>(
-        Replicas::Stateful(Related::Series),
+    Registration::of::<TransformComponent<Clustered<processor::deltatocumulative::DeltaToCumulative>>>(
+        Replicas::Routed(Related::Series),
     ),
     Registration::of::<TransformComponent<processor::discovery::Discovery>>(Replicas::Local),
     Registration::of::<TransformComponent<Counted<processor::filter::Filter>>>(Replicas::Local),
@@ -102,9 +106,9 @@ pub static COMPONENTS: &[Registration] = &[
         Replicas::Local,
     ),
     Registration::of::<TransformComponent<Counted<processor::span::Span>>>(Replicas::Local),
-    Registration::of::<TransformComponent<processor::tail_sampling::TailSampling>>(Replicas::Stateful(
-        Related::Trace,
-    )),
+    Registration::of::<TransformComponent<Clustered<processor::tail_sampling::TailSampling>>>(
+        Replicas::Routed(Related::Trace),
+    ),
     Registration::of::<TransformComponent<Counted<processor::transform::TransformProcessor>>>(
         Replicas::Local,
     ),

@@ -33,6 +33,11 @@ impl Tenant {
         Self((forwarded != Origin::default()).then(|| Arc::new(forwarded)))
     }
 
+    /// Returns the metadata that identifies the tenant.
+    pub fn origin(&self) -> Option<&Arc<Origin>> {
+        self.0.as_ref()
+    }
+
     /// Returns the estimated heap memory, which state that holds the tenant must include.
     pub fn heap_bytes(&self) -> usize {
         let Some(origin) = &self.0 else { return 0 };
@@ -84,8 +89,19 @@ impl TenantKeys {
         groups
     }
 
+    /// Returns a function that finds the tenant in metadata that another node has sent.
+    pub fn resolver(&self, output: Kind, next: &Fanout<Otlp>) -> impl Fn(Option<&Origin>) -> Tenant + use<> {
+        let keys = self.refresh(output, next);
+        move |origin| origin.map(|origin| Tenant::of(origin, &keys)).unwrap_or_default()
+    }
+
+    /// Returns the tenant according to the keys that have been reported so far.
+    pub fn tenant_of(&self, origin: &Origin) -> Tenant {
+        Tenant::of(origin, &self.0.lock())
+    }
+
     /// Adds the keys that the queues behind `next` report now, and returns all keys.
-    fn refresh(&self, output: Kind, next: &Fanout<Otlp>) -> Vec<TenantKey> {
+    pub fn refresh(&self, output: Kind, next: &Fanout<Otlp>) -> Vec<TenantKey> {
         let mut reported = Vec::new();
         next.for_each_queue(output, |queue| reported.extend_from_slice(queue.tenant_keys()));
 

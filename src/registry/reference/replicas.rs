@@ -34,7 +34,14 @@ fn behavior(replicas: Replicas) -> String {
             "The broker divides the messages among the nodes that have the same consumer group or subscription."
         }
         Replicas::Leader => "One node does the work, and another takes over if it fails.",
+        Replicas::Stateful(Related::Service) => {
+            "Each node counts the spans that it receives. A clustered `prometheus.aggregate` adds up the nodes' \
+             series, or `otelcol.exporter.loadbalancing` sends each service to one node."
+        }
         Replicas::Stateful(related) => return routing(related),
+        Replicas::Routed(related) => {
+            return format!("{} So does `clustering`, without a second tier.", routing(related));
+        }
     };
     text.to_owned()
 }
@@ -93,9 +100,10 @@ mod tests {
             Replicas::Exports(_) => 2,
             Replicas::Brokered => 3,
             Replicas::Leader => 4,
-            Replicas::Stateful(_) => 5,
-            Replicas::Unshared(_) => 6,
-            Replicas::Local => 7,
+            Replicas::Routed(_) => 5,
+            Replicas::Stateful(_) => 6,
+            Replicas::Unshared(_) => 7,
+            Replicas::Local => 8,
         }
     }
 
@@ -158,7 +166,8 @@ mod tests {
         for Registration { name, replicas, arguments, exports, .. } in implemented() {
             let has = |name| arguments().field(name).is_some_and(|field| field.effect == Effect::Applied);
 
-            let declares_block = matches!(replicas, Replicas::Clustered(_) | Replicas::Combined);
+            let declares_block =
+                matches!(replicas, Replicas::Clustered(_) | Replicas::Combined | Replicas::Routed(_));
             assert_eq!(has("clustering"), declares_block, "the `clustering` block of {name}");
 
             if matches!(replicas, Replicas::Exports(_)) {

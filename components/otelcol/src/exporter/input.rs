@@ -122,6 +122,7 @@ impl Consume<Otlp> for QueueInput {
                     .map_or(Capacity::Available, |limit| limit.capacity(&self.queue.status())),
                 requires_ack: self.target.queue.requires_ack(),
                 tenant_keys: &self.tenant_keys,
+                target: &self.target,
             });
         }
     }
@@ -182,6 +183,7 @@ struct ExporterQueueControl<'a> {
     within_limit: Capacity,
     requires_ack: bool,
     tenant_keys: &'a [TenantKey],
+    target: &'a Target,
 }
 
 impl QueueControl for ExporterQueueControl<'_> {
@@ -214,5 +216,9 @@ impl QueueControl for ExporterQueueControl<'_> {
 
     fn tenant_keys(&self) -> &[TenantKey] {
         self.tenant_keys
+    }
+
+    fn may_forward_credentials(&self) -> bool {
+        self.target.may_queue_credentials()
     }
 }

@@ -62,6 +62,14 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
         self.processor.inherit(&previous.processor);
     }
 
+    fn activate(&self, next: &Fanout<Otlp>) {
+        self.processor.activate(&next.observed(self.count_outgoing.clone()));
+    }
+
+    async fn hand_over(&self) {
+        self.processor.hand_over().await;
+    }
+
     fn source_state(&self) -> Option<&dyn SourceState> {
         self.processor.source_state()
     }

@@ -1,5 +1,7 @@
 //! `otelcol.processor.deltatocumulative`: converts delta metrics to cumulative temporality.
 
+use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use component::{BuildError, Fanout, Flush, Setup, Transform};
@@ -11,6 +13,7 @@ use syntax::Block;
 
 use super::point_value::PointValue;
 use super::streams::{Streams, has_temporality};
+use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -25,6 +28,9 @@ pub struct Arguments {
     /// Maximum number of tracked series. Points of further series are dropped. Must be greater than 0.
     #[syntax(default = i64::MAX)]
     pub max_streams: i64,
+    /// Forwards the points of each resource to one node of the cluster.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
@@ -47,12 +53,15 @@ struct AccumulatedSeries {
     value: PointValue,
     start: u64,
     last_time: u64,
+    /// Selects the owner in a cluster. A scraped series has none, because it stays with its target.
+    routing_key: Option<RoutingKey>,
 }
 
 /// The `otelcol.processor.deltatocumulative` component.
 pub struct DeltaToCumulative {
     arguments: Arguments,
-    streams: Mutex<Streams<AccumulatedSeries>>,
+    /// Shared with the instances before and after a reload.
+    streams: Arc<Mutex<Streams<AccumulatedSeries>>>,
     tracked: IntGauge,
     points: IntCounterVec,
 }
@@ -82,10 +91,14 @@ impl Transform for DeltaToCumulative {
         let points = metrics.counters("otelcol_deltatocumulative_datapoints_total", help, &["error"]);
         Ok(Self {
             arguments: arguments.clone(),
-            streams: Mutex::new(Streams::new(setup)?),
+            streams: Arc::new(Mutex::new(Streams::new(setup)?)),
             tracked: tracked.map_err(BuildError::new)?,
             points: points.map_err(BuildError::new)?,
         })
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        self.streams = previous.streams.clone();
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -118,7 +131,10 @@ impl Transform for DeltaToCumulative {
             let mut is_new = false;
             let sum = streams.get_or_insert(entry, max, || {
                 is_new = true;
-                (AccumulatedSeries { value: delta.clone(), start, last_time: time }, delta.heap_bytes())
+                let is_scraped = entry.origin.is_some_and(|origin| origin.target.is_some());
+                let routing_key = (!is_scraped).then(|| RoutingKey::of_resource(&entry.resource));
+                let series = AccumulatedSeries { value: delta.clone(), start, last_time: time, routing_key };
+                (series, delta.heap_bytes())
             });
             let sum = sum.ok_or("limit")?;
             if is_new {
@@ -133,7 +149,7 @@ impl Transform for DeltaToCumulative {
             // An incompatible point, such as one with different bucket bounds, resets the series.
             match sum.value.checked_add(&delta) {
                 Some(total) => sum.value = total,
-                None => *sum = AccumulatedSeries { value: delta, start, last_time: time },
+                None => (sum.value, sum.start) = (delta, start),
             }
             sum.last_time = time;
             sum.value.write(&mut entry.point);
@@ -154,6 +170,28 @@ impl Transform for DeltaToCumulative {
         let mut streams = self.streams.lock();
         streams.remove_stale(self.arguments.max_stale);
         self.tracked.set(streams.len() as i64);
+    }
+}
+
+/// A total restarts on its new owner. The former owner must forget it: if the resource returned, the old total
+/// would follow the lower one, and `rate()` would count it a second time.
+impl Routed for DeltaToCumulative {
+    const ROUTE_BY: RouteBy = RouteBy::Resource;
+    type Moved = Infallible;
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<Infallible> {
+        self.streams.lock().retain(|series| !series.routing_key.is_some_and(is_foreign));
+        Vec::new()
+    }
+
+    fn adopt(&self, _: Vec<Infallible>, _: &Fanout<Otlp>) {}
+
+    fn discard_outdated(&self) {
+        self.streams.lock().retain(|series| series.routing_key.is_none());
     }
 }
 

@@ -149,6 +149,11 @@ pub trait QueueControl {
     fn tenant_keys(&self) -> &[TenantKey] {
         &[]
     }
+
+    /// Returns whether the metadata of [`QueueControl::tenant_keys`] may include credentials.
+    fn may_forward_credentials(&self) -> bool {
+        false
+    }
 }
 
 /// The name of request metadata that identifies a tenant.

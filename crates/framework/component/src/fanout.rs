@@ -122,7 +122,7 @@ impl<S: Signal> Fanout<S> {
     /// Returns a copy that calls `observer` with the kind and the number of the items that it is given.
     #[must_use]
     pub fn observed(&self, observer: Arc<dyn Fn(S::Kind, u64) + Send + Sync>) -> Self {
-        let mut copy = self.with_debug_sink(self.debug_sink.clone());
+        let mut copy = self.clone();
         copy.observer = Some(observer);
         copy
     }
@@ -200,6 +200,12 @@ impl<S: Signal> Fanout<S> {
         capacities.fold(Capacity::Available, |worst, capacity| {
             if worst == Capacity::Blocked || capacity == Capacity::Available { worst } else { capacity }
         })
+    }
+}
+
+impl<S: Signal> Clone for Fanout<S> {
+    fn clone(&self) -> Self {
+        self.with_debug_sink(self.debug_sink.clone())
     }
 }
 

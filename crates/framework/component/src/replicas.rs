@@ -20,6 +20,8 @@ pub enum Replicas {
     Leader,
     /// The result is correct only if all related data reaches the same node.
     Stateful(Related),
+    /// Like [`Replicas::Stateful`], but with the `clustering` block the nodes forward related data to one owner.
+    Routed(Related),
 }
 
 /// What a component reads, which determines whether all nodes read the same.

@@ -72,6 +72,16 @@ pub trait Transform: Sized + Send + Sync + 'static {
     /// instance can still be processing data, and gets a last [`Transform::release`] afterwards.
     fn inherit(&mut self, _previous: &Self) {}
 
+    /// Called when this instance starts to receive the component's input, before the last
+    /// [`Transform::release`] of the one that it replaces. For a transform that also has other input.
+    fn activate(&self, _next: &Fanout<Self::Signal>) {}
+
+    /// Sends buffered data to other nodes when the component stops. The senders have stopped by then, and the
+    /// outputs still run. A last [`Transform::release`] follows.
+    fn hand_over(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
+
     /// Returns the state that moves to another node with a scrape target. Only a transform with a
     /// [`Transform::TICK`] can have any.
     fn source_state(&self) -> Option<&dyn SourceState> {
@@ -183,6 +193,10 @@ impl<T: Transform> Stage<T> {
         may_buffer || T::EMITS.is_some() || T::IS_DESTINATION
     }
 
+    fn activate(&self) {
+        self.transform.activate(&self.next);
+    }
+
     fn release(&self, flush: Flush) {
         self.next.backlog.retry(&self.next);
         self.transform.release(flush, &self.next);
@@ -210,6 +224,8 @@ impl<T: Transform> Component for TransformComponent<T> {
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         context.health().healthy(T::ACTIVITY);
+        self.stage.load().activate();
+
         let mut reported_problem = None;
         loop {
             let problem = self.stage.load().transform.problem();
@@ -250,6 +266,7 @@ impl<T: Transform> Component for TransformComponent<T> {
             }
         }
         self.receiver.close();
+        self.stage.load_full().transform.hand_over().await;
         self.stage.load().release(Flush::All);
         if T::TICK.is_some() {
             // Calls that were already in progress may have buffered more data.
@@ -275,6 +292,7 @@ impl<T: Transform> TransformComponent<T> {
         let exports = stage.transform.exports(self.receiver.clone());
         setup.health().healthy(T::ACTIVITY); // before the new transform reports warnings
         let mut previous_stage = self.stage.swap(Arc::new(stage));
+        self.stage.load().activate();
         if T::TICK.is_some() {
             // Wait for calls in progress, which may still buffer data in the old transform.
             while Arc::get_mut(&mut previous_stage).is_none() {
@@ -304,7 +322,10 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
     fn queues(&self, kind: <T::Signal as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
         let stage = self.0.load();
         if let Some(emitted_kind) = T::EMITS {
-            // The input ends at this component, so only downstream capacity matters.
+            if stage.transform.capacity() == Capacity::Blocked {
+                return visit(&BlockingQueue(&|items| stage.transform.count_rejected(kind, items)));
+            }
+            // The input ends at this component, so only the capacity of the queues downstream matters.
             return visit(&NoQueue(stage.next.capacity(emitted_kind)));
         }
         if T::TICK.is_none() {

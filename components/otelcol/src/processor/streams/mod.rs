@@ -168,6 +168,11 @@ impl<T> Streams<T> {
         }
     }
 
+    /// Removes the series whose state `keep` returns `false` for.
+    pub fn retain(&mut self, keep: impl Fn(&T) -> bool) {
+        self.series.retain(|_, (value, _, _)| keep(value));
+    }
+
     /// Lets all current series yield to new ones.
     #[cfg(test)]
     pub fn mark_idle(&mut self) {

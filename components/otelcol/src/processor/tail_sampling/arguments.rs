@@ -5,11 +5,12 @@ use std::time::Duration;
 use syntax::Block;
 
 use crate::Output;
+use crate::clustering::Clustering;
 use crate::output::DebugMetrics;
 use crate::processor::statements::ErrorMode;
 
 /// Buffers spans in memory and keeps or drops each trace as a whole, according to sampling policies. All
-/// spans of a trace must reach the same collector.
+/// spans of a trace must reach the same collector, or a cluster in which `clustering` is enabled.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -34,13 +35,17 @@ pub struct Arguments {
     pub expected_new_traces_per_sec: u64,
     /// Stop evaluating policies after the first one that samples the trace.
     pub sample_on_first_match: bool,
-    /// Drop buffered traces on shutdown or when the arguments change, instead of deciding them early.
+    /// Drop buffered traces on shutdown, instead of deciding them early. With `clustering`, this applies only
+    /// to the traces that no other node accepts.
     pub drop_pending_traces_on_shutdown: bool,
     /// Traces that exceed this size in bytes are dropped immediately. 0 means no limit.
     pub maximum_trace_size_bytes: usize,
     /// Number of decisions to remember for late spans, as an object with the keys `sampled_cache_size` and
     /// `non_sampled_cache_size`. Each size is raised to at least `num_traces`.
     pub decision_cache: DecisionCache,
+    /// Forwards the spans of each trace to one node of the cluster.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// The components that receive the sampled traces.
     #[syntax(block, required)]
     pub output: Output,

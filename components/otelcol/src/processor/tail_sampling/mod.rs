@@ -2,41 +2,49 @@
 //! the whole trace.
 
 mod arguments;
+mod buffer;
+mod moved;
 mod policy;
 
-use std::collections::VecDeque;
-use std::sync::Once;
-use std::time::{Duration, Instant};
+use std::borrow::Cow;
+use std::cmp::Reverse;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Once};
+use std::time::Duration;
 
 use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
-use hashbrown::{HashMap, HashSet};
+use hashbrown::hash_map::EntryRef;
 use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
-use otlp::{Kind, Otlp, RequestWriter, Resource, ScopeGroupWriter, Telemetry};
+use otlp::{Kind, Otlp, RequestWriter, Resource, Span, Telemetry};
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
+use tokio::time::Instant;
 
 use super::statements::StatementFailures;
 use crate::tenant::{Tenant, TenantKeys};
 use crate::{Consumer, Exports, flush};
 pub use arguments::Arguments;
+use buffer::{BufferedTrace, State, TraceId};
 use policy::{CompiledPolicy, Decision, Trace};
 
-/// The estimated memory of a buffered trace, without its spans.
-const TRACE_BYTES: usize = 256;
 /// The estimated memory of a cached decision.
 const DECISION_BYTES: usize = 96;
 /// Each of the two decision caches may use the memory limit divided by this.
 const DECISIONS_DIVISOR: usize = 10;
 
-type TraceId = Box<[u8]>;
+/// The trace ID and the content of a span.
+type EncodedSpan<'a> = (Cow<'a, [u8]>, &'a [u8]);
 
 /// The `otelcol.processor.tail_sampling` component.
 pub struct TailSampling {
     arguments: Arguments,
     policies: Vec<(String, CompiledPolicy)>,
     failures: StatementFailures,
-    state: Mutex<State>,
-    tenant_keys: TenantKeys,
+    /// Shared with the instances before and after a reload.
+    state: Arc<Mutex<State>>,
+    /// Whether a reload has passed the state to a new instance, which decides the traces.
+    is_superseded: AtomicBool,
+    tenant_keys: Arc<TenantKeys>,
     /// The limit for all buffered traces. Above it, the oldest traces are decided early.
     limit: StateLimit,
     /// The entries that fit into each decision cache.
@@ -48,83 +56,26 @@ pub struct TailSampling {
     durability_warning: Once,
 }
 
-#[derive(Default)]
-struct State {
-    buffered: HashMap<TraceId, BufferedTrace>,
-    /// Buffered traces in arrival order. May still contain traces that have been decided.
-    order: VecDeque<(TraceId, Instant)>,
-    /// Traces whose root span has arrived, in order of that arrival.
-    rooted: VecDeque<(TraceId, Instant)>,
-    bytes: usize,
-    /// The decision caches: dropped traces at index 0, kept traces at index 1.
-    decided: [TraceIdCache; 2],
+/// When spans start to wait.
+#[derive(Clone, Copy)]
+enum Arrival {
+    /// The spans are input of the component.
+    New(Instant),
+    /// The spans belong to an open trace of another node.
+    Moved {
+        /// The start of `decision_wait` that leaves the trace its remaining time.
+        arrived_at: Instant,
+        moves: u8,
+    },
 }
 
-/// A buffered trace. Spans are copied so that a trace does not keep whole incoming requests in memory.
-struct BufferedTrace {
-    /// A trace can pass through the services of several tenants. It gets one decision.
-    requests: Vec<BufferedSpans>,
-    /// The size of all requests.
-    bytes: usize,
-    arrived_at: Instant,
-    charge: StateCharge,
-}
-
-/// The spans of a trace that one tenant has sent, encoded as an export request.
-struct BufferedSpans {
-    tenant: Tenant,
-    request: Vec<u8>,
+/// The spans of one trace within one scope of a request.
+struct Fragment<'a> {
+    trace_id: &'a [u8],
     spans: usize,
-}
-
-impl BufferedTrace {
-    /// Adds spans and returns their encoded size.
-    fn add(&mut self, tenant: &Tenant, spans: usize, encode_spans: &dyn Fn(&mut Vec<u8>)) -> usize {
-        let index = self.requests.iter().position(|other| other.tenant == *tenant).unwrap_or_else(|| {
-            self.requests.reserve_exact(1);
-            self.requests.push(BufferedSpans { tenant: tenant.clone(), request: Vec::new(), spans: 0 });
-            self.requests.len() - 1
-        });
-
-        let buffered = &mut self.requests[index];
-        let previous = buffered.request.len();
-        encode_spans(&mut buffered.request);
-        buffered.spans += spans;
-        let added = buffered.request.len() - previous;
-
-        self.bytes += added;
-        let tenant_bytes: usize = self.requests.iter().map(|buffered| buffered.tenant.heap_bytes()).sum();
-        self.charge.resize(TRACE_BYTES + self.bytes + tenant_bytes);
-        added
-    }
-
-    fn into_telemetry(self) -> Telemetry {
-        let mut trace = Telemetry::empty(Kind::Traces);
-        for BufferedSpans { tenant, request, spans } in self.requests {
-            trace.push(tenant.part(request, spans));
-        }
-        trace
-    }
-}
-
-/// A bounded set of trace IDs that evicts the oldest first.
-#[derive(Default)]
-struct TraceIdCache {
-    ids: HashSet<TraceId>,
-    order: VecDeque<TraceId>,
-}
-
-impl TraceIdCache {
-    fn add(&mut self, id: TraceId, max: usize) {
-        if self.ids.insert(id.clone()) {
-            self.order.push_back(id);
-        }
-        while self.order.len() > max {
-            if let Some(oldest) = self.order.pop_front() {
-                self.ids.remove(&oldest);
-            }
-        }
-    }
+    has_root: bool,
+    /// Appends the spans with their resource and scope to an export request.
+    encode: &'a dyn Fn(&mut Vec<u8>),
 }
 
 struct Metrics {
@@ -182,13 +133,20 @@ impl Transform for TailSampling {
             policies: policy::compile(&arguments.policy).map_err(BuildError::new)?,
             arguments: arguments.clone(),
             failures: StatementFailures::new(setup)?,
-            state: Mutex::default(),
-            tenant_keys: TenantKeys::default(),
+            state: Arc::default(),
+            is_superseded: AtomicBool::new(false),
+            tenant_keys: Arc::default(),
             limit: StateLimit::new(setup, "traces", 4)?,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             component_id: setup.id().into(),
             durability_warning: Once::new(),
         })
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        self.state = previous.state.clone();
+        self.tenant_keys = previous.tenant_keys.clone();
+        previous.is_superseded.store(true, Relaxed);
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -215,7 +173,7 @@ impl Transform for TailSampling {
         }
 
         for (tenant, telemetry) in self.tenant_keys.split(telemetry, Kind::Traces, next) {
-            let late = self.buffer_spans(&tenant, &telemetry, next);
+            let late = self.buffer_spans(&tenant, &telemetry, Arrival::New(Instant::now()), next);
             // Clients time out long before the decision, so they cannot wait for it.
             Otlp::acknowledge(telemetry);
             if !late.is_empty() {
@@ -224,29 +182,10 @@ impl Transform for TailSampling {
         }
     }
 
-    /// Decides the traces that are due, or all of them when the component stops or its arguments change.
+    /// Decides the traces that are due, or all of them when the component stops.
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
-        let due_traces = self.take_due(flush);
-        let mut kept = Telemetry::empty(Kind::Traces);
-        let is_dropped = flush == Flush::All && self.arguments.drop_pending_traces_on_shutdown;
-        for (id, buffered_trace) in due_traces {
-            let trace = buffered_trace.into_telemetry();
-            // Spans that arrived while their trace was being decided follow that earlier decision.
-            let previous = self.state.lock().decision(&id);
-            let keep = previous.unwrap_or_else(|| !is_dropped && self.should_sample(&trace));
-            self.metrics.decided[usize::from(keep)].inc();
-            let max = if keep { self.sampled_cache_size() } else { self.non_sampled_cache_size() };
-            self.state.lock().decided[usize::from(keep)].add(id, max);
-            if keep {
-                kept.append(trace);
-            }
-        }
-
-        let decisions: usize = self.state.lock().decided.iter().map(|cache| cache.order.len()).sum();
-        self.decisions_charge.lock().resize(decisions * DECISION_BYTES);
-
-        if !kept.is_empty() {
-            flush::forward(kept, next);
+        if !self.is_superseded.load(Relaxed) {
+            self.decide(flush, next);
         }
     }
 
@@ -263,72 +202,119 @@ impl Transform for TailSampling {
 
 impl TailSampling {
     /// Adds spans to their buffered traces. Returns the late spans of traces that were already sampled.
-    fn buffer_spans(&self, tenant: &Tenant, telemetry: &Telemetry, next: &Fanout<Otlp>) -> Telemetry {
+    fn buffer_spans(
+        &self,
+        tenant: &Tenant,
+        telemetry: &Telemetry,
+        arrival: Arrival,
+        next: &Fanout<Otlp>,
+    ) -> Telemetry {
+        let tracks_roots = !self.arguments.decision_wait_after_root_received.is_zero();
         let (mut late, mut late_spans) = (Vec::new(), 0);
+        let mut spans: Vec<EncodedSpan<'_>> = Vec::new();
+
         let mut state = self.state.lock();
-        for resource in telemetry.resources() {
-            for scope in resource.scopes() {
-                let mut traces: HashMap<TraceId, (Vec<u8>, usize, bool)> = HashMap::new();
-                for span in scope.spans() {
-                    let id = span.trace_id();
-                    let (encoded_spans, span_count, has_root) = match traces.get_mut(&*id) {
-                        Some(trace) => trace,
-                        None => traces.entry((&*id).into()).or_default(),
+        for group in telemetry.resources() {
+            let resource = group.resource();
+
+            for scope_group in group.scopes() {
+                let scope = scope_group.scope();
+                spans.clear();
+                spans.extend(scope_group.spans().map(|span| (span.trace_id(), span.content())));
+                spans.sort_by(|(left, _), (right, _)| left.cmp(right));
+
+                for of_trace in spans.chunk_by(|(left, _), (right, _)| left == right) {
+                    let fragment = Fragment {
+                        trace_id: &of_trace[0].0,
+                        spans: of_trace.len(),
+                        has_root: tracks_roots && of_trace.iter().any(|(_, span)| Span::new(span).is_root()),
+                        encode: &|out| write_spans(&resource, &scope, of_trace, out),
                     };
-                    ScopeGroupWriter::new(encoded_spans).encoded_item(span.content());
-                    *span_count += 1;
-                    *has_root |= span.is_root();
-                }
-                for (id, (spans, count, has_root)) in traces {
-                    let encode_spans =
-                        |out: &mut Vec<u8>| write_spans(&resource.resource(), &scope.scope(), &spans, out);
-                    if state.decided[1].ids.contains(&id) {
-                        encode_spans(&mut late);
-                        late_spans += count;
-                    } else if !state.decided[0].ids.contains(&id) {
-                        self.add(&mut state, tenant, id, count, has_root, &encode_spans);
+                    match state.decision(fragment.trace_id) {
+                        None => self.add(&mut state, tenant, &fragment, arrival),
+                        Some(true) => {
+                            (fragment.encode)(&mut late);
+                            late_spans += fragment.spans;
+                        }
+                        Some(false) => {}
                     }
+
                     // The input can exceed the limit many times over between two ticks.
                     if state.used_bytes() > self.limit.max_bytes() {
-                        MutexGuard::unlocked(&mut state, || self.release(Flush::Due, next));
+                        MutexGuard::unlocked(&mut state, || self.decide(Flush::Due, next));
                     }
                 }
             }
         }
+
         self.metrics.buffered.set(state.buffered.len() as i64);
         Telemetry::from_part(Kind::Traces, tenant.part(late, late_spans))
     }
 
-    fn add(
-        &self,
-        state: &mut State,
-        tenant: &Tenant,
-        id: TraceId,
-        spans: usize,
-        has_root: bool,
-        encode_spans: &dyn Fn(&mut Vec<u8>),
-    ) {
-        let now = Instant::now();
-        if !state.buffered.contains_key(&id) {
-            self.metrics.new.inc();
-            state.order.push_back((id.clone(), now));
+    fn add(&self, state: &mut State, tenant: &Tenant, fragment: &Fragment<'_>, arrival: Arrival) {
+        let id = fragment.trace_id;
+        let (Arrival::New(arrived_at) | Arrival::Moved { arrived_at, .. }) = arrival;
+
+        let trace = match state.buffered.entry_ref(id) {
+            EntryRef::Occupied(entry) => entry.into_mut(),
+            EntryRef::Vacant(entry) => {
+                self.metrics.new.inc_by(u64::from(matches!(arrival, Arrival::New(_))));
+                state.order.push(Reverse((arrived_at, id.into())));
+                entry.insert_with_key(id.into(), BufferedTrace::new(arrived_at, self.limit.charge(0)))
+            }
+        };
+        state.bytes += trace.add(tenant, fragment.spans, fragment.encode);
+
+        if let Arrival::Moved { moves, .. } = arrival {
+            trace.moves = trace.moves.max(moves);
+            if arrived_at > trace.arrived_at {
+                trace.arrived_at = arrived_at;
+                state.order.push(Reverse((arrived_at, id.into())));
+            }
         }
-        let buffered_trace = state.buffered.entry(id.clone()).or_insert_with(|| BufferedTrace {
-            requests: Vec::new(),
-            bytes: 0,
-            arrived_at: now,
-            charge: self.limit.charge(0),
-        });
-        state.bytes += buffered_trace.add(tenant, spans, encode_spans);
 
         let max_bytes = self.arguments.maximum_trace_size_bytes;
-        if max_bytes > 0 && buffered_trace.bytes > max_bytes {
-            state.bytes -= buffered_trace.bytes;
-            state.buffered.remove(&id);
-            self.metrics.decided[0].inc();
-            state.decided[0].add(id, self.non_sampled_cache_size());
-        } else if has_root && !self.arguments.decision_wait_after_root_received.is_zero() {
-            state.rooted.push_back((id, now));
+        if max_bytes > 0 && trace.bytes > max_bytes {
+            state.remove(id);
+            self.record_decision(state, id.into(), false);
+        } else if fragment.has_root {
+            state.rooted.push_back((id.into(), Instant::now()));
+        }
+    }
+
+    /// Decides the traces that are due, and forwards those that are kept.
+    fn decide(&self, flush: Flush, next: &Fanout<Otlp>) {
+        let is_dropped = flush == Flush::All && self.arguments.drop_pending_traces_on_shutdown;
+        let mut kept = Telemetry::empty(Kind::Traces);
+
+        for (id, buffered_trace) in self.take_due(flush) {
+            let trace = buffered_trace.into_telemetry();
+            // Spans that arrived while their trace was being decided follow that earlier decision.
+            let previous = self.state.lock().decision(&id);
+            let keep = previous.unwrap_or_else(|| !is_dropped && self.should_sample(&trace));
+
+            self.record_decision(&mut self.state.lock(), id, keep);
+            if keep {
+                kept.append(trace);
+            }
+        }
+
+        let state = self.state.lock();
+        self.decisions_charge.lock().resize((state.kept.len() + state.dropped.len()) * DECISION_BYTES);
+        drop(state);
+
+        if !kept.is_empty() {
+            flush::forward(kept, next);
+        }
+    }
+
+    fn record_decision(&self, state: &mut State, id: TraceId, keep: bool) {
+        self.metrics.decided[usize::from(keep)].inc();
+
+        if keep {
+            state.kept.add(id, self.sampled_cache_size());
+        } else {
+            state.dropped.add(id, self.non_sampled_cache_size());
         }
     }
 
@@ -356,24 +342,30 @@ impl TailSampling {
         } else {
             state.used_bytes().min(self.limit.max_bytes()) / 4 * 3
         };
-        while let Some((_, arrived_at)) = state.order.front() {
-            let is_due = flush == Flush::All || arrived_at.elapsed() >= *decision_wait;
-            let is_early = !is_due && (state.buffered.len() > *num_traces || state.used_bytes() > max_bytes);
-            if !is_due && !is_early {
+
+        while let Some(Reverse((arrived_at, _))) = state.order.peek() {
+            let is_due = arrived_at.elapsed() >= *decision_wait;
+            let is_over_limit = state.buffered.len() > *num_traces || state.used_bytes() > max_bytes;
+            if !is_due && !is_over_limit && flush == Flush::Due {
                 break;
             }
-            self.metrics.early.inc_by(u64::from(is_early));
-            if let Some((id, arrived_at)) = state.order.pop_front() {
-                due.extend(state.remove(id, arrived_at));
+
+            if let Some((id, trace)) = state.pop_oldest() {
+                self.metrics.early.inc_by(u64::from(!is_due || trace.is_stranded));
+                due.push((id, trace));
             }
+        }
+
+        if after_root.is_zero() {
+            // A reload may have disabled the setting.
+            state.rooted.clear();
         }
         while state.rooted.front().is_some_and(|(_, arrived_at)| arrived_at.elapsed() >= *after_root) {
-            if let Some((id, _)) = state.rooted.pop_front()
-                && let Some(arrived_at) = state.buffered.get(&id).map(|trace| trace.arrived_at)
-            {
-                due.extend(state.remove(id, arrived_at));
+            if let Some((id, _)) = state.rooted.pop_front() {
+                due.extend(state.remove(&id));
             }
         }
+
         self.metrics.buffered.set(state.buffered.len() as i64);
         due
     }
@@ -402,35 +394,22 @@ impl TailSampling {
     }
 }
 
-impl State {
-    /// Returns the estimated memory of the buffered traces.
-    fn used_bytes(&self) -> usize {
-        self.bytes + self.buffered.len() * TRACE_BYTES
-    }
-
-    /// Returns the cached decision for a trace.
-    fn decision(&self, id: &TraceId) -> Option<bool> {
-        [true, false].into_iter().find(|kept| self.decided[usize::from(*kept)].ids.contains(id))
-    }
-
-    /// Removes a buffered trace with this arrival time. A newer trace with the same ID is left in place.
-    fn remove(&mut self, id: TraceId, arrived_at: Instant) -> Option<(TraceId, BufferedTrace)> {
-        if self.buffered.get(&id)?.arrived_at != arrived_at {
-            return None;
-        }
-        let buffered = self.buffered.remove(&id)?;
-        self.bytes -= buffered.bytes;
-        Some((id, buffered))
-    }
-}
-
 /// Writes spans with their resource and scope.
-fn write_spans(resource: &Resource<'_>, scope: &otlp::Scope<'_>, spans: &[u8], out: &mut Vec<u8>) {
+fn write_spans(
+    resource: &Resource<'_>,
+    scope: &otlp::Scope<'_>,
+    spans: &[EncodedSpan<'_>],
+    out: &mut Vec<u8>,
+) {
+    // One allocation instead of one for each doubling. The allowance covers the length prefixes.
+    let span_bytes: usize = spans.iter().map(|(_, span)| span.len() + 4).sum();
+    out.reserve(resource.content().len() + scope.content().len() + span_bytes + 16);
+
     RequestWriter::new(out).resource_group(|group| {
         group.resource(|fields| fields.copy(resource));
         group.scope_group(|group| {
             group.scope(|fields| fields.copy(scope));
-            group.append(spans);
+            spans.iter().for_each(|(_, span)| group.encoded_item(span));
         });
     });
 }

@@ -8,6 +8,7 @@ use syntax::Scope;
 use testkit::CollectedTelemetry;
 
 use super::*;
+use crate::clustering::Routed as _;
 
 struct Harness {
     sampling: TailSampling,
@@ -185,6 +186,58 @@ fn late_span_follows_decision_for_its_trace() {
     assert_eq!(harness.kept(), [1, 1]);
     harness.send(&[span(1, 3, json!({})), span(2, 3, json!({}))]);
     assert_eq!(harness.kept(), [1]);
+}
+
+#[test]
+fn policy_edit_keeps_open_traces_and_decisions() {
+    let policy = |spans| {
+        format!("policy {{\nname = \"p\"\ntype = \"span_count\"\nspan_count {{ min_spans = {spans} }}\n}}")
+    };
+    let before = Harness::new(&policy(1));
+    before.send(&[span(1, 1, json!({}))]);
+    before.sampling.release(Flush::All, &before.next);
+    before.send(&[span(2, 1, json!({})), span(3, 1, json!({}))]);
+
+    let mut after = Harness::new(&policy(2));
+    after.sampling.inherit(&before.sampling);
+    before.sampling.release(Flush::All, &before.next);
+    assert_eq!(before.kept(), [1]);
+
+    after.send(&[span(1, 2, json!({})), span(2, 2, json!({}))]);
+    after.sampling.release(Flush::All, &after.next);
+    assert_eq!(after.kept(), [1, 2, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn moved_trace_keeps_its_deadline_but_waits_at_least_five_seconds() {
+    let [former, owner] =
+        [(); 2].map(|()| Harness::new("policy {\nname = \"all\"\ntype = \"always_sample\"\n}"));
+    former.send(&[span(1, 1, json!({}))]);
+    tokio::time::advance(Duration::from_secs(9)).await;
+    former.send(&[span(2, 1, json!({}))]);
+    tokio::time::advance(Duration::from_secs(20)).await;
+
+    owner.sampling.adopt(former.sampling.take_foreign(&|_| true), &owner.next);
+    for (seconds, expected) in [(4, &[][..]), (1, &[1]), (4, &[]), (1, &[2])] {
+        tokio::time::advance(Duration::from_secs(seconds)).await;
+        owner.sampling.release(Flush::Due, &owner.next);
+        assert_eq!(owner.kept(), expected);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn trace_stays_after_eight_moves_and_counts_as_decided_early() {
+    let harness = Harness::new("policy {\nname = \"all\"\ntype = \"always_sample\"\n}");
+    harness.send(&[span(1, 1, json!({}))]);
+    let Harness { sampling, next, .. } = &harness;
+
+    let moves =
+        std::iter::repeat_with(|| sampling.take_foreign(&|_| true)).take_while(|moved| !moved.is_empty());
+    assert_eq!(moves.map(|moved| sampling.adopt(moved, next)).count(), 8);
+
+    tokio::time::advance(Duration::from_secs(30)).await;
+    sampling.release(Flush::Due, next);
+    assert_eq!((sampling.metrics.decided[1].get(), sampling.metrics.early.get()), (1, 1));
 }
 
 #[test]

@@ -1,0 +1,191 @@
+//! The `clustering` block of stateful components: each node forwards its input to the node that owns it, so
+//! that related data meets without a tier of load balancers (ADR 109).
+//!
+//! One rule replaces handovers: a node that holds state of another owner sends it there.
+
+mod disclosure;
+mod driver;
+mod forwarder;
+mod links;
+pub(crate) mod message;
+mod outbox;
+mod routes;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use cluster::Cluster;
+use component::{BuildError, Fanout, Flush, Permission, Setup, Stability, Transform};
+use model::flow::Capacity;
+use otlp::{Kind, Otlp, Telemetry};
+use syntax::Block;
+
+use crate::Consumer;
+use forwarder::{Forwarder, Instance, Mode};
+use message::MovedState;
+pub(crate) use routes::{RouteBy, RoutingKey};
+
+/// State stays on a node after this many moves, because the nodes evidently disagree about its owner.
+pub(crate) const MAX_MOVES: u8 = 8;
+
+/// Forwards the input to the node of the cluster that owns it.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct Clustering {
+    /// Whether the nodes forward related data to one owner, so that senders may use any node. Requires
+    /// `--cluster.enabled`; otherwise this node processes all of its input.
+    #[syntax(required)]
+    pub enabled: bool,
+}
+
+/// A transform that needs all data with the same [`RoutingKey`] on one node.
+pub(crate) trait Routed: Transform<Signal = Otlp> {
+    /// What determines the owner of the input.
+    const ROUTE_BY: RouteBy;
+    /// The signal that the component emits for routed input.
+    const OUTPUT: Kind = match Self::EMITS {
+        Some(kind) => kind,
+        None => Self::ROUTE_BY.kind(),
+    };
+    /// A unit of state that follows its key to a new owner.
+    type Moved: MovedState;
+
+    /// Returns the `clustering` block.
+    fn clustering(arguments: &Self::Arguments) -> Option<&Clustering>;
+
+    /// Removes the state of the keys that another node owns, and returns what that node needs of it.
+    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<Self::Moved>;
+
+    /// Merges state that another node has sent, or that this node was unable to send.
+    fn adopt(&self, moved: Vec<Self::Moved>, next: &Fanout<Otlp>);
+
+    /// Called if other nodes may have processed input that this node regarded as its own, as during a stall.
+    fn discard_outdated(&self) {}
+}
+
+/// Adds forwarding to a transform. Without the block or outside a cluster, it only delegates.
+pub(crate) struct Clustered<T: Routed> {
+    transform: Arc<T>,
+    is_enabled: bool,
+    /// Outlasts a reload, even one that removes the block, because it may hold data.
+    forwarder: Option<Arc<Forwarder<T>>>,
+    /// Whether the instance was replaced or is stopping.
+    is_retired: AtomicBool,
+}
+
+impl<T: Routed> Clustered<T> {
+    fn active_forwarder(&self) -> Option<&Forwarder<T>> {
+        self.forwarder.as_deref().filter(|_| self.is_enabled)
+    }
+}
+
+impl<T: Routed> Transform for Clustered<T> {
+    const NAME: &'static str = T::NAME;
+    const STABILITY: Stability = T::STABILITY;
+    const ACTIVITY: &'static str = T::ACTIVITY;
+    const TICK: Option<Duration> = T::TICK;
+    const EMITS: Option<Kind> = T::EMITS;
+    type Signal = Otlp;
+    type Arguments = T::Arguments;
+    type Exports = T::Exports;
+
+    fn permissions(arguments: Option<&T::Arguments>) -> Vec<Permission> {
+        T::permissions(arguments)
+    }
+
+    fn new(arguments: &T::Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let is_requested = T::clustering(arguments).is_some_and(|clustering| clustering.enabled);
+        let cluster = setup.services().get::<Cluster>().filter(|_| is_requested);
+        let forwarder = cluster.map(|cluster| Forwarder::new(Cluster::clone(&cluster), setup)).transpose()?;
+
+        Ok(Self {
+            transform: Arc::new(T::new(arguments, setup)?),
+            is_enabled: forwarder.is_some(),
+            forwarder: forwarder.map(Arc::new),
+            is_retired: AtomicBool::new(false),
+        })
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        // The transform is not shared before `activate`.
+        if let Some(transform) = Arc::get_mut(&mut self.transform) {
+            transform.inherit(&previous.transform);
+        }
+
+        self.forwarder = previous.forwarder.clone().or(self.forwarder.take());
+        previous.is_retired.store(true, Relaxed);
+    }
+
+    fn activate(&self, next: &Fanout<Otlp>) {
+        if let Some(forwarder) = &self.forwarder {
+            let mode = if self.is_enabled { Mode::Enabled } else { Mode::Disabled };
+            forwarder.activate(Instance { transform: self.transform.clone(), next: next.clone() }, mode);
+        }
+    }
+
+    async fn hand_over(&self) {
+        if let Some(forwarder) = &self.forwarder {
+            forwarder.stop().await;
+        }
+        self.is_retired.store(true, Relaxed);
+    }
+
+    fn outputs(arguments: &T::Arguments) -> Vec<Consumer> {
+        T::outputs(arguments)
+    }
+
+    fn exports(&self, input: Consumer) -> T::Exports {
+        self.transform.exports(input)
+    }
+
+    fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
+        let forwarder = self.active_forwarder().filter(|_| telemetry.kind() == T::ROUTE_BY.kind());
+        let Some(forwarder) = forwarder else { return self.transform.apply(telemetry, next) };
+
+        let local = forwarder.forward(telemetry, next);
+        if !local.parts().is_empty() {
+            self.transform.apply(local, next);
+        }
+    }
+
+    fn tick(&self) -> Option<Duration> {
+        self.transform.tick()
+    }
+
+    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
+        // A source that stops flushes its pipeline, but other nodes still contribute to the state here.
+        let is_shared = self.is_enabled && !self.is_retired.load(Relaxed);
+        self.transform.release(if is_shared { Flush::Due } else { flush }, next);
+    }
+
+    fn has_buffered_data(&self) -> bool {
+        self.is_enabled || self.transform.has_buffered_data()
+    }
+
+    fn capacity(&self) -> Capacity {
+        let is_full = self.active_forwarder().is_some_and(Forwarder::is_full);
+        if is_full { Capacity::Blocked } else { self.transform.capacity() }
+    }
+
+    fn problem(&self) -> Option<&'static str> {
+        self.transform.problem().or_else(|| self.active_forwarder()?.problem())
+    }
+
+    fn count_rejected(&self, kind: Kind, items: usize) {
+        self.transform.count_rejected(kind, items);
+    }
+}
+
+/// Reads the records of a peer message as each routed component does, for fuzzing.
+#[doc(hidden)]
+pub fn fuzz(records: &[u8]) {
+    fn read<T: Routed>(records: &[u8]) {
+        drop(message::read_records::<T::Moved>(T::ROUTE_BY.kind(), &records.to_vec().into()));
+    }
+
+    read::<crate::processor::tail_sampling::TailSampling>(records);
+    read::<crate::processor::deltatocumulative::DeltaToCumulative>(records);
+    read::<crate::connector::servicegraph::ServiceGraph>(records);
+}
