@@ -4,6 +4,7 @@
 
 mod aggregation;
 mod case;
+mod forwarding;
 mod guarantees;
 mod impaired_node;
 mod late_return;

@@ -8,6 +8,7 @@ mod receiver;
 mod storage;
 mod surroundings;
 mod targets;
+pub mod traces;
 pub mod traffic;
 
 use std::collections::BTreeMap;
@@ -56,6 +57,8 @@ pub struct Options {
     pub aggregation: bool,
     /// Whether the nodes run the pipeline of [`traffic`] instead, which the driver cannot verify.
     pub traffic: bool,
+    /// Whether the nodes run the pipeline of [`traces`] instead.
+    pub traces: bool,
     pub crash: Crash,
     pub denial: Denial,
 }
@@ -75,6 +78,7 @@ impl Default for Options {
             targets: 12,
             aggregation: false,
             traffic: false,
+            traces: false,
             crash: Crash::Process,
             denial: Denial::Status(401),
         }
@@ -128,6 +132,7 @@ impl SimulatedCluster {
                 Endpoint::new(backend.clone())
             },
             aggregate_receiver: aggregates.as_ref().map(|check| Endpoint::new(check.handler())),
+            traces: traces::Traces::default(),
             faults: Mutex::default(),
         });
 
@@ -151,6 +156,10 @@ impl SimulatedCluster {
     /// Returns the process of a running node.
     pub fn process(&self, node: NodeNumber) -> Process {
         self.processes.lock()[&node].clone()
+    }
+
+    pub fn traces(&self) -> &traces::Traces {
+        &self.surroundings.traces
     }
 
     /// Returns the sum of a counter over the running nodes.
@@ -223,6 +232,9 @@ impl SimulatedCluster {
     }
 
     fn config(&self) -> String {
+        if self.surroundings.options.traces {
+            return self.traces().config.lock().clone();
+        }
         if self.surroundings.options.traffic {
             return traffic::config(self.schedule.interval_ms);
         }

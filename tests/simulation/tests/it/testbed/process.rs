@@ -16,10 +16,15 @@ use tokio::runtime::Handle;
 
 use super::discovery::Discovery;
 use super::surroundings::Uplink;
-use super::targets;
+use super::{targets, traces};
 
 static FAMILIES: &[&[Registration]] =
-    &[prometheus_components::COMPONENTS, &[Registration::of::<Discovery>(Replicas::Local)]];
+    &[prometheus_components::COMPONENTS, otelcol_components::COMPONENTS, MOCKS];
+static MOCKS: &[Registration] = &[
+    Registration::of::<Discovery>(Replicas::Local),
+    Registration::of::<traces::Exporter>(Replicas::Local),
+    Registration::of::<traces::Receiver>(Replicas::Local),
+];
 
 /// The defaults of the flags.
 const SHUTDOWN: Shutdown =

@@ -11,6 +11,7 @@ use loadtest::targets::Scrape;
 use parking_lot::Mutex;
 
 use super::Options;
+use super::traces::Traces;
 
 /// Everything outside the cluster.
 pub struct Surroundings {
@@ -21,6 +22,7 @@ pub struct Surroundings {
     pub scrapes: Mutex<BTreeMap<usize, Vec<Scrape>>>,
     pub receiver: Endpoint,
     pub aggregate_receiver: Option<Endpoint>,
+    pub traces: Traces,
     pub faults: Mutex<Vec<Fault>>,
 }
 
@@ -47,9 +49,13 @@ impl Uplink {
         self.is_severed.store(true, Ordering::Relaxed);
     }
 
+    pub fn is_severed(&self) -> bool {
+        self.is_severed.load(Ordering::Relaxed)
+    }
+
     /// Never returns after [`Self::sever`].
     pub async fn connect(&self) {
-        if self.is_severed.load(Ordering::Relaxed) {
+        if self.is_severed() {
             std::future::pending::<()>().await;
         }
     }
