@@ -5,8 +5,10 @@ use syntax::ast::{Block, Body, Expr, ExprKind};
 
 use crate::warning;
 
-/// The environment variables that usually name the node.
-const NODE_VARIABLES: [&str; 3] = ["HOSTNAME", "POD_NAME", "NODE_NAME"];
+/// The label by which a receiver deduplicates the replicas of a pair.
+pub(crate) const REPLICA_LABEL: &str = "__replica__";
+/// The endings of the environment variables that usually name the node, apart from `HOSTNAME`.
+const NODE_VARIABLE_SUFFIXES: [&str; 3] = ["NODE_NAME", "POD_IP", "POD_NAME"];
 
 /// Warns if a module divides its targets among nodes, and each node writes under its own `__replica__`.
 pub(crate) fn lint(module: &Body, warnings: &mut Vec<Diagnostic>) {
@@ -40,14 +42,18 @@ fn replica_value(component: &Block) -> Option<&Expr> {
     let ExprKind::Object(labels) = &component.body.attribute("external_labels")?.value.kind else {
         return None;
     };
-    let label = labels.iter().find(|label| &*label.key.name == "__replica__")?;
+    let label = labels.iter().find(|label| &*label.key.name == REPLICA_LABEL)?;
 
     (component.full_name() == "prometheus.remote_write").then_some(&label.value)
 }
 
-fn names_node(expr: &Expr) -> bool {
-    let is_node_variable =
-        |name: &Expr| name.string_literal().is_some_and(|name| NODE_VARIABLES.contains(&&*name));
+/// Whether an expression contains the name or the address of the node that evaluates it.
+pub(crate) fn names_node(expr: &Expr) -> bool {
+    let is_node_variable = |name: &Expr| {
+        name.string_literal().is_some_and(|name| {
+            name == "HOSTNAME" || NODE_VARIABLE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+        })
+    };
 
     expr.dotted_name().is_some_and(|name| name == "constants.hostname")
         || matches!(&expr.kind, ExprKind::Call(_, arguments) if arguments.iter().any(is_node_variable))

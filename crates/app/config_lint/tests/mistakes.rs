@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)] // a panic fails the test
 
 mod duplicates;
+mod stateful;
 
 use std::fs;
 use std::path::{Path, PathBuf};

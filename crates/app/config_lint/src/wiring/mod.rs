@@ -128,6 +128,15 @@ impl<'a> Module<'a> {
         ends.find_map(|end| self.indexes.get(&dotted[..end])).map(|index| &self.components[*index])
     }
 
+    /// Returns the components of this module to which `sender` forwards its data.
+    fn receivers_of<'m>(
+        &'m self,
+        sender: &Component<'a>,
+    ) -> impl Iterator<Item = &'m Component<'a>> + use<'m, 'a> {
+        let references = sender.outputs().into_iter().flat_map(|output| syntax::references(&output.value));
+        references.filter_map(|reference| self.resolve(&reference))
+    }
+
     /// Returns `start` and all components that it reaches through `attribute`, or `None` if any is unknown.
     fn chain<'m>(&'m self, start: &'m Component<'a>, attribute: &str) -> Option<Vec<&'m Component<'a>>> {
         self.follow(start, |component| component.references_in(attribute))

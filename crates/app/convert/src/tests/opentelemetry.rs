@@ -301,3 +301,26 @@ fn loki_exporter_label_can_be_disabled() {
     let (_, report) = attempted(&file("{level: false}"));
     assert_contains_all(&report.concat(), &["default_labels_enabled level cannot be converted"]);
 }
+
+#[test]
+fn sampler_in_a_cluster_is_reported_until_it_has_a_clustering_setting() {
+    let convert_sampler = |setting: &str, clustering| {
+        let file = format!(
+            "receivers: {{otlp: {{protocols: {{grpc: }}}}}}\nexporters: {{debug: }}\n\
+             processors: {{tail_sampling: {{{setting}policies: [{{name: all, type: always_sample}}]}}}}\n\
+             service: {{pipelines: {{traces: {{receivers: [otlp], processors: [tail_sampling], exporters: [debug]}}}}}}"
+        );
+        let mut report = Report::new(catalog::test_families());
+        let text = convert(&file, None, "", clustering, &mut report).unwrap();
+
+        assert!(!report.has_errors(), "{:?}", report.lines);
+        (text, report.lines.concat().contains("runs otelcol.processor.tail_sampling.default"))
+    };
+
+    assert!(convert_sampler("", Clustering::Unspecified).1);
+    assert!(!convert_sampler("", Clustering::Disabled).1);
+
+    let (text, is_reported) = convert_sampler("clustering: {enabled: true}, ", Clustering::Unspecified);
+    assert!(!is_reported);
+    assert_contains_all(&text, &["clustering { enabled = true }"]);
+}

@@ -1,10 +1,15 @@
-//! Warns about a source that sends the same data from every node of a cluster.
+//! Warns about a source that sends the same data from every node of a cluster, and runs the other lints that
+//! apply only in a cluster.
 //!
 //! The components declare what replicas do with them ([`Replicas`]). A warning needs evidence: whatever may
 //! differ between nodes, such as a variable in a selector, is assumed to restrict a source to its node.
 
 mod address;
+mod external_labels;
 mod input;
+mod senders;
+mod stateful;
+mod writers;
 
 use std::collections::HashSet;
 
@@ -16,7 +21,7 @@ use super::{Component, Module};
 use crate::replica_label::is_clustered;
 use crate::{Deployment, Environment};
 
-/// The comment that exempts a source that has no `clustering` block to disable.
+/// The comment that exempts a component from these warnings, also if it has no `clustering` block to disable.
 const ALLOW_DUPLICATES: &str = "collector:allow-duplicates";
 
 pub(super) fn lint(
@@ -30,6 +35,10 @@ pub(super) fn lint(
     {
         return;
     }
+
+    stateful::lint(module, files, environment, warnings);
+    writers::lint(module, files, environment, warnings);
+    external_labels::lint(module, files, warnings);
 
     for source in &module.components {
         let warning = match environment.registration(&source.name).map(|registration| registration.replicas) {
