@@ -5,10 +5,12 @@ mod receiver;
 mod reference;
 mod server;
 mod target;
+mod traces;
 
 use anyhow::Result;
 use clap::Subcommand;
 pub use reference::MANIFEST_PATH;
+pub use traces::TraceReport;
 
 #[derive(Subcommand)]
 pub enum Mock {
@@ -22,6 +24,8 @@ pub enum Mock {
     ReferenceApplication(reference::ApplicationOptions),
     /// Accept all protocols on each port, and record the reference installation's items.
     ReferenceBackends { ports: Vec<u16> },
+    /// Send split traces to a Service, and accept the sampled traces and span metrics on port 8080.
+    Traces { service: String },
 }
 
 impl Mock {
@@ -34,6 +38,7 @@ impl Mock {
             Self::MetricsApi { url } => runtime.block_on(metrics_api::run(url.clone())),
             Self::ReferenceApplication(options) => runtime.block_on(reference::run_application(options)),
             Self::ReferenceBackends { ports } => runtime.block_on(reference::run_backends(ports)),
+            Self::Traces { service } => runtime.block_on(traces::run(service.clone())),
         }
     }
 }

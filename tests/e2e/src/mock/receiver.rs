@@ -112,6 +112,7 @@ impl Receiver {
     }
 }
 
-fn decode<M: Message + Default>(body: &[u8]) -> Result<M> {
+/// Decodes a Snappy-compressed request.
+pub(super) fn decode<M: Message + Default>(body: &[u8]) -> Result<M> {
     Ok(M::decode(snap::raw::Decoder::new().decompress_vec(body)?.as_slice())?)
 }

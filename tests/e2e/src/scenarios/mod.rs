@@ -8,6 +8,7 @@ mod operator;
 mod overload;
 mod procedures;
 mod reference;
+mod traces;
 
 use anyhow::Result;
 
@@ -140,6 +141,9 @@ pub const LANES: &[&[Scenario]] = &[
     ],
     &[scenario("reference", REFERENCE, reference::roll_out, "Roll out the reference installation")
         .verified_by(reference::verify)
+        .optional()],
+    &[scenario("traces", ("traces", traces::setup), traces::roll_out, "Roll out while split traces arrive")
+        .verified_by(traces::verify)
         .optional()],
 ];
 
