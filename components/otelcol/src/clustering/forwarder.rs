@@ -15,12 +15,12 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::Routed;
 use super::disclosure::Disclosure;
 use super::driver::Driver;
 use super::message::{self, MovedState as _, Record};
 use super::outbox::Outbox;
 use super::routes::Routes;
+use super::{RouteBy, Routed};
 
 /// Queued input may use the memory limit divided by this. With 1 GiB and 10 MB/s of spans, that lasts until
 /// a silent peer has left the ring.
@@ -49,11 +49,19 @@ pub(super) struct Instance<T> {
 }
 
 impl<T: Routed> Instance<T> {
-    /// Returns whether a receiver on this node would accept input. The outbox does not count, because two
-    /// nodes with full outboxes would wait for each other.
+    /// Returns whether this node accepts the data of its peers. The outbox does not count, because two nodes
+    /// with full outboxes would wait for each other.
     pub fn has_capacity(&self) -> bool {
-        self.transform.capacity() == Capacity::Available
-            && self.next.capacity(T::OUTPUT) == Capacity::Available
+        let has_output_capacity = match self.next.capacity(T::OUTPUT) {
+            Capacity::Available => true,
+            // An outage fills the queues of all nodes, whose receivers may still accept spans for other
+            // components. Those spans only join this one's state, and a rejection would split their traces.
+            Capacity::Full => matches!(T::ROUTE_BY, RouteBy::Trace(_)),
+            Capacity::Blocked | Capacity::NotRunning => false,
+        };
+
+        has_output_capacity
+            && self.transform.capacity() == Capacity::Available
             && memory::budget().admits_input()
     }
 

@@ -367,7 +367,7 @@ async fn nodes_that_are_both_full_apply_backpressure_and_recover() {
 
     for node in &nodes {
         node.shrink_outbox();
-        *node.exporter.capacity.lock() = Capacity::Full;
+        *node.exporter.capacity.lock() = Capacity::Blocked;
         (0..20).for_each(|batch| node.send(spans(batch * 50..(batch + 1) * 50, 1000)));
 
         assert_eq!(node.component.capacity(), Capacity::Blocked);
@@ -522,4 +522,48 @@ async fn data_with_forwarded_credentials_stays_on_its_node_without_encryption() 
     holder.stop().await;
     sleep(31 * SECOND).await;
     assert_eq!((holder.output_items(), peer.output_items()), (40, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn full_queues_of_a_backend_outage_split_no_trace() {
+    let network = Network::new();
+    let nodes = [sampler(&network, 1), sampler(&network, 2)];
+    sleep(SETTLE).await;
+
+    for node in &nodes {
+        *node.exporter.capacity.lock() = Capacity::Full;
+        node.send(spans(0..40, 1));
+    }
+    sleep(45 * SECOND).await;
+
+    let mut sizes = Vec::new();
+    for node in &nodes {
+        assert_eq!(node.ring_nodes(), 2);
+        *node.exporter.capacity.lock() = Capacity::Available;
+        sizes.extend(node.output().iter().flat_map(Telemetry::parts).map(|part| part.items));
+    }
+    assert_eq!(sizes, [2; 40]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_newest_kept_ids_move_in_any_number_of_passes() {
+    let node = Node::<TailSampling>::start(&Network::new(), 1, &format!("num_traces = 100\n{SAMPLE_ALL}"));
+    node.send(spans(0..100, 1));
+    node.component.release(Flush::All, &node.next);
+
+    let passes = [(); 2].map(|()| node.component.transform.take_foreign(&|_| true).len());
+    assert_eq!(passes, [50, 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unpaired_spans_are_charged_until_they_expire() {
+    const CHARGED: &str = "collector_state_bytes{state=\"edges\"}";
+    let node = Node::<ServiceGraph>::start(&Network::new(), 1, "");
+
+    node.send(spans(0..100, 1));
+    assert!(node.metric(CHARGED) > 100 * 200);
+
+    sleep(SETTLE).await;
+    node.output();
+    assert_eq!(node.metric(CHARGED), 0);
 }

@@ -256,7 +256,11 @@ impl<T: Transform> Component for TransformComponent<T> {
                 // After a panic the next event is the stop, which still releases the buffered data.
                 Event::Update(arguments) => {
                     match context.setup().supervisor().catch(|| self.update(&arguments, context.setup())) {
-                        Some(Ok(exports)) => context.export(exports),
+                        Some(Ok(exports)) => {
+                            // The update has reset the health, but the problem may have outlasted it.
+                            reported_problem = None;
+                            context.export(exports);
+                        }
                         Some(Err(error)) => context.health().reject_update(error),
                         None => {}
                     }

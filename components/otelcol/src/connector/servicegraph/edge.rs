@@ -69,6 +69,15 @@ impl Edge {
         self.client.is_some() && self.server.is_some()
     }
 
+    /// Returns the estimated memory of the names and dimensions.
+    pub fn text_bytes(&self) -> usize {
+        let Self { client, server, dimensions, peer, .. } = self;
+        let services = client.iter().chain(server).map(|side| &side.service);
+        let texts = services.chain(peer).chain(dimensions.keys()).chain(dimensions.values());
+
+        texts.map(|text| size_of::<String>() + text.len()).sum()
+    }
+
     /// Adds what a later span of the same request has contributed.
     pub fn merge(&mut self, later: Self) {
         if later.client.is_some() {
@@ -102,15 +111,10 @@ impl MovedState for MovedEdge {
     }
 
     fn size(&self) -> usize {
-        let Edge { client, server, dimensions, peer, .. } = &self.edge;
-        let services = client.iter().chain(server).map(|side| &side.service);
-        let texts = services.chain(peer).chain(dimensions.keys()).chain(dimensions.values());
-        let text_bytes: usize = texts.map(|text| size_of::<String>() + text.len()).sum();
-
         message::origin_size(self.origin.as_deref())
             + self.trace_id.len()
             + self.client_span_id.len()
-            + text_bytes
+            + self.edge.text_bytes()
     }
 
     fn write(&self, out: &mut Vec<u8>) {

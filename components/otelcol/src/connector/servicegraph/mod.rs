@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Flush, Setup, StateLimit, Transform};
+use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use model::flow::Signal as _;
@@ -30,8 +30,20 @@ pub use arguments::{Arguments, Store};
 use edge::{Connection, Edge, EdgeKey, MovedEdge, Side};
 use series::SeriesTable;
 
-/// Incomplete edges, with the start of their `ttl`.
-type PendingEdges = HashMap<EdgeKey, (Edge, Instant)>;
+/// Incomplete edges may use the memory limit divided by this.
+const EDGES_DIVISOR: usize = 8;
+/// The memory of an incomplete edge without its texts: a slot in a half-empty table, and its IDs.
+const EDGE_BYTES: usize = 2 * size_of::<(EdgeKey, PendingEdge)>() + 64;
+
+type PendingEdges = HashMap<EdgeKey, PendingEdge>;
+
+/// An edge that waits for its second span.
+struct PendingEdge {
+    edge: Edge,
+    /// The start of its `ttl`.
+    since: Instant,
+    _charge: StateCharge,
+}
 
 /// The `otelcol.connector.servicegraph` component.
 pub struct ServiceGraph {
@@ -45,6 +57,7 @@ pub struct ServiceGraph {
     is_superseded: AtomicBool,
     clock: FlushClock,
     limit: StateLimit,
+    edges_limit: StateLimit,
     tenant_keys: Arc<TenantKeys>,
     dropped: IntCounter,
     total: IntCounter,
@@ -78,6 +91,7 @@ impl Transform for ServiceGraph {
             is_superseded: AtomicBool::new(false),
             clock: FlushClock::new(),
             limit: StateLimit::new(setup, "series", 4)?,
+            edges_limit: StateLimit::new(setup, "edges", EDGES_DIVISOR)?,
             tenant_keys: Arc::default(),
             dropped: counter("dropped_spans", "Number of spans dropped when trying to add edges")?,
             total: counter("total_edges", "Total number of unique edges")?,
@@ -148,16 +162,19 @@ impl Routed for ServiceGraph {
 
     fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<MovedEdge> {
         let mut pending = self.pending.lock();
-        let foreign = pending.extract_if(|key, (edge, _)| {
+        let foreign = pending.extract_if(|key, PendingEdge { edge, .. }| {
             edge.moves < MAX_MOVES && is_foreign(RoutingKey::of_trace(&key.trace_id))
         });
 
-        let moved = foreign.map(|(EdgeKey { tenant, trace_id, client_span_id }, (edge, _))| MovedEdge {
-            origin: tenant.origin().cloned(),
-            trace_id,
-            client_span_id,
-            edge: Edge { moves: edge.moves + 1, ..edge },
-        });
+        let moved =
+            foreign.map(|(EdgeKey { tenant, trace_id, client_span_id }, PendingEdge { edge, .. })| {
+                MovedEdge {
+                    origin: tenant.origin().cloned(),
+                    trace_id,
+                    client_span_id,
+                    edge: Edge { moves: edge.moves + 1, ..edge },
+                }
+            });
         moved.collect()
     }
 
@@ -261,7 +278,7 @@ impl ServiceGraph {
 
         match pending.entry(key) {
             Entry::Occupied(mut waiting) => {
-                let (waiting_edge, since) = waiting.get_mut();
+                let PendingEdge { edge: waiting_edge, since, .. } = waiting.get_mut();
                 if edge.moves > 0 {
                     // The counterpart may be moving too.
                     *since = Instant::now();
@@ -269,18 +286,21 @@ impl ServiceGraph {
 
                 waiting_edge.merge(edge);
                 if waiting_edge.is_complete() {
-                    self.record_edge(series, tenant, waiting.remove().0, "");
+                    self.record_edge(series, tenant, waiting.remove().edge, "");
                 }
             }
             Entry::Vacant(_) if is_full => self.dropped.inc(),
             Entry::Vacant(vacant) => {
-                self.total.inc_by(u64::from(edge.moves == 0));
+                let is_new = edge.moves == 0;
 
                 if edge.is_complete() {
                     self.record_edge(series, tenant, edge, "");
                 } else {
-                    vacant.insert((edge, Instant::now()));
+                    let bytes = EDGE_BYTES + edge.text_bytes() + tenant.heap_bytes();
+                    let Some(charge) = self.edges_limit.admit(bytes) else { return self.dropped.inc() };
+                    vacant.insert(PendingEdge { edge, since: Instant::now(), _charge: charge });
                 }
+                self.total.inc_by(u64::from(is_new));
             }
         }
     }
@@ -291,8 +311,8 @@ impl ServiceGraph {
         let mut pending = self.pending.lock();
         let mut series = self.series.lock();
 
-        for (key, (mut edge, _)) in
-            pending.extract_if(|_, (_, since)| now - *since >= self.arguments.store.ttl)
+        for (key, PendingEdge { mut edge, .. }) in
+            pending.extract_if(|_, waiting| now - waiting.since >= self.arguments.store.ttl)
         {
             self.expired.inc();
             if self.arguments.virtual_node_peer_attributes.is_empty() {
@@ -316,5 +336,9 @@ impl ServiceGraph {
             edge.connection = Connection::VirtualNode;
             self.record_edge(&mut series, key.tenant, edge, missing_side);
         }
+
+        // A flood must not leave its table behind. The margin covers the bursts of batching senders.
+        let capacity = 4 * pending.len();
+        pending.shrink_to(capacity);
     }
 }

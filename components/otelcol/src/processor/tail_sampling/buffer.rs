@@ -123,14 +123,18 @@ impl TraceIdCache {
         self.order.len()
     }
 
-    /// Removes and returns the IDs among the `newest` that `selects` accepts, oldest first.
+    /// Removes all IDs that `selects` accepts. Returns those among the `newest`, oldest first.
     pub fn take_among_newest(&mut self, newest: usize, selects: impl Fn(&[u8]) -> bool) -> Vec<TraceId> {
-        let candidates = self.order.split_off(self.order.len().saturating_sub(newest));
-        let (taken, retained): (Vec<_>, Vec<_>) = candidates.into_iter().partition(|id| selects(id));
+        let first_returned = self.order.len().saturating_sub(newest);
+        let mut taken = Vec::new();
 
-        self.order.extend(retained);
-        for id in &taken {
-            self.ids.remove(id);
+        for (position, id) in std::mem::take(&mut self.order).into_iter().enumerate() {
+            if selects(&id) {
+                self.ids.remove(&id);
+                taken.extend((position >= first_returned).then_some(id));
+            } else {
+                self.order.push_back(id);
+            }
         }
         taken
     }
