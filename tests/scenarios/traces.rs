@@ -136,11 +136,11 @@ impl Node {
     }
 }
 
-/// Waits until both clustered components of each node have all nodes in their ring.
+/// Waits until the three clustered components of each node have all nodes in their ring.
 async fn wait_for_ring(nodes: &[&Node]) {
     for node in nodes {
         wait_until("the rings have all nodes", TIMEOUT, async || {
-            counter(&node.address, "collector_otelcol_cluster_ring_nodes|").await as usize == 2 * nodes.len()
+            counter(&node.address, "collector_otelcol_cluster_ring_nodes|").await as usize == 3 * nodes.len()
         })
         .await;
     }

@@ -270,7 +270,10 @@ async fn full_disk_queue_applies_backpressure() {
         let disk = format!("{block}\ndisk_queue {{\nmax_bytes = 8388608\n}}");
         let (component, input, setup) = write(dir.path(), "http://127.0.0.1:1/push", &disk);
         let (mut seed, mut sent) = (1, 0);
-        while input.capacity(()) == Capacity::Available {
+
+        // The capacity is read once per round, because it can return when pending records reach the disk.
+        let mut reported = input.capacity(());
+        while reported == Capacity::Available {
             assert!(sent < 1000, "backpressure was never applied");
             send(
                 &input,
@@ -280,8 +283,10 @@ async fn full_disk_queue_applies_backpressure() {
             );
             sent += 1;
             tokio::time::sleep(Duration::from_millis(5)).await;
+            reported = input.capacity(());
         }
-        assert_eq!(input.capacity(()), capacity);
+
+        assert_eq!(reported, capacity);
         assert_eq!(component.shutdown(Duration::ZERO).await[0].1.lost, 0);
         assert!(
             setup

@@ -567,3 +567,45 @@ async fn unpaired_spans_are_charged_until_they_expire() {
     node.output();
     assert_eq!(node.metric(CHARGED), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn clustered_total_starts_with_a_zero_after_the_previous_delta() {
+    /// Returns a delta of 5 that ends at this second and covers ten, after a point that needs no conversion.
+    fn delta(end: u64) -> Telemetry {
+        let nanos = |seconds: u64| (seconds * 1_000_000_000).to_string();
+        let point = json!({"startTimeUnixNano": nanos(end - 10), "timeUnixNano": nanos(end), "asInt": "5"});
+        let metrics = json!([
+            {"name": "level", "gauge": {"dataPoints": [point]}},
+            {"name": "requests", "sum": {"aggregationTemporality": 1, "dataPoints": [point]}},
+        ]);
+
+        request(Kind::Metrics, &json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": metrics}]}]}))
+    }
+
+    /// Returns the time in milliseconds and the value of each point.
+    fn points(output: &[Telemetry]) -> Vec<(u64, u64)> {
+        let groups = output.iter().flat_map(Telemetry::resources);
+        let metrics =
+            groups.flat_map(|group| group.scopes().flat_map(|scope| scope.metrics()).collect::<Vec<_>>());
+
+        let mut found = Vec::new();
+        for points in metrics.filter_map(|metric| metric.points()) {
+            for point in points.iter() {
+                let otlp::DataPoint::Number(number) = &point else { panic!("unexpected type") };
+                found.push((point.time() / 1_000_000, number.as_int().unwrap() as u64));
+            }
+        }
+        found
+    }
+
+    let values = [(100_000, 5), (100_000, 5), (110_000, 5), (110_000, 10)];
+    for (settings, zeros) in [(ENABLED, &[(90_001, 0)][..]), ("", &[])] {
+        let node = Node::<DeltaToCumulative>::start(&Network::new(), 1, settings);
+        node.send(delta(100));
+        node.send(delta(110));
+
+        let output = node.output();
+        assert_eq!(points(&output), [zeros, &values].concat());
+        assert_eq!(output.iter().map(Telemetry::items).sum::<usize>(), zeros.len() + values.len());
+    }
+}

@@ -46,8 +46,8 @@ fn period_end(start: u64, now: u64) -> u64 {
 /// Returns the time range of the zero of a new series, or `None` if the clock was set back since its start.
 ///
 /// The range is not empty, because some backends reject a cumulative point that ends at its start.
-pub(super) fn zero_range(start: u64, end: u64) -> Option<TimeRange> {
-    let zero_at = start + MILLISECOND;
+pub(crate) fn zero_range(start: u64, end: u64) -> Option<TimeRange> {
+    let zero_at = start.checked_add(MILLISECOND)?;
     (zero_at / MILLISECOND < end / MILLISECOND).then_some(TimeRange { start, end: zero_at })
 }
 

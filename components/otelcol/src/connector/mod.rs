@@ -2,7 +2,7 @@
 
 pub mod count;
 mod dimensions;
-mod flush_clock;
+pub(crate) mod flush_clock;
 pub mod host_info;
 pub mod servicegraph;
 pub mod signaltometrics;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use component::{BuildError, Fanout, Flush, Setup, Transform};
 use model::flow::Consume as _;
-use otlp::{Kind, Otlp, Telemetry, Temporality};
+use otlp::{DataPoint, Kind, Level, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
@@ -14,6 +14,7 @@ use syntax::Block;
 use super::point_value::PointValue;
 use super::streams::{Streams, has_temporality};
 use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
+use crate::connector::flush_clock::zero_range;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -55,6 +56,15 @@ struct AccumulatedSeries {
     last_time: u64,
     /// Selects the owner in a cluster. A scraped series has none, because it stays with its target.
     routing_key: Option<RoutingKey>,
+}
+
+/// What became of a point that is kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Outcome {
+    /// It is the first of its series.
+    Started,
+    /// It continues its series, or needs no conversion.
+    Forwarded,
 }
 
 /// The `otelcol.processor.deltatocumulative` component.
@@ -113,56 +123,23 @@ impl Transform for DeltaToCumulative {
         if telemetry.kind() != Kind::Metrics {
             return next.consume(telemetry);
         }
-        let max = usize::try_from(self.arguments.max_streams).unwrap_or(usize::MAX);
-        let add = |streams: &mut Streams<AccumulatedSeries>, entry: &mut otlp::Entry<'_>| {
-            if !has_temporality(entry, Temporality::DELTA) {
-                return Ok(());
-            }
-            entry.data.set_temporality(Temporality::CUMULATIVE);
-            let Some(delta) = PointValue::read(&entry.point) else {
-                // A NaN is not added. With its own start time, it would signal a reset of the series.
-                if let Some(sum) = streams.get(entry) {
-                    entry.point.set_start_time(sum.start);
-                }
-                return Ok(());
-            };
-            let start = entry.point.start_time();
-            let time = entry.point.time();
-            let mut is_new = false;
-            let sum = streams.get_or_insert(entry, max, || {
-                is_new = true;
-                let is_scraped = entry.origin.is_some_and(|origin| origin.target.is_some());
-                let routing_key = (!is_scraped).then(|| RoutingKey::of_resource(&entry.resource));
-                let series = AccumulatedSeries { value: delta.clone(), start, last_time: time, routing_key };
-                (series, delta.heap_bytes())
-            });
-            let sum = sum.ok_or("limit")?;
-            if is_new {
-                return Ok(());
-            }
-            if start < sum.start {
-                return Err("delta.ErrOlderStart");
-            }
-            if time <= sum.last_time {
-                return Err("delta.ErrOutOfOrder");
-            }
-            // An incompatible point, such as one with different bucket bounds, resets the series.
-            match sum.value.checked_add(&delta) {
-                Some(total) => sum.value = total,
-                None => (sum.value, sum.start) = (delta, start),
-            }
-            sum.last_time = time;
-            sum.value.write(&mut entry.point);
-            entry.point.set_start_time(sum.start);
-            Ok(())
-        };
+
+        let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
+        let mut needs_zero = Vec::new();
         let summed = self.streams.lock().rewrite(telemetry, next, |streams, entry| {
-            let added = add(streams, entry);
-            self.points.with_label_values(&[added.err().unwrap_or_default()]).inc();
-            added.is_ok()
+            let outcome = self.add(streams, entry);
+            self.points.with_label_values(&[outcome.err().unwrap_or_default()]).inc();
+
+            if is_clustered {
+                needs_zero.extend(outcome.map(|outcome| outcome == Outcome::Started && !is_scraped(entry)));
+            }
+            outcome.is_ok()
         });
-        if !summed.is_empty() {
-            next.consume(summed);
+
+        let mut output = self.zeros(&summed, &needs_zero);
+        output.append(summed);
+        if !output.is_empty() {
+            next.consume(output);
         }
     }
 
@@ -171,6 +148,100 @@ impl Transform for DeltaToCumulative {
         streams.remove_stale(self.arguments.max_stale);
         self.tracked.set(streams.len() as i64);
     }
+}
+
+impl DeltaToCumulative {
+    /// Replaces a delta with the total of its series. An error is the label of the counter of dropped points.
+    fn add(
+        &self,
+        streams: &mut Streams<AccumulatedSeries>,
+        entry: &mut otlp::Entry<'_>,
+    ) -> Result<Outcome, &'static str> {
+        if !has_temporality(entry, Temporality::DELTA) {
+            return Ok(Outcome::Forwarded);
+        }
+        entry.data.set_temporality(Temporality::CUMULATIVE);
+
+        let Some(delta) = PointValue::read(&entry.point) else {
+            // A NaN is not added. With its own start time, it would signal a reset of the series.
+            if let Some(sum) = streams.get(entry) {
+                entry.point.set_start_time(sum.start);
+            }
+            return Ok(Outcome::Forwarded);
+        };
+
+        let start = entry.point.start_time();
+        let time = entry.point.time();
+        let max = usize::try_from(self.arguments.max_streams).unwrap_or(usize::MAX);
+        let mut is_new = false;
+        let sum = streams.get_or_insert(entry, max, || {
+            is_new = true;
+            let routing_key = (!is_scraped(entry)).then(|| RoutingKey::of_resource(&entry.resource));
+            let series = AccumulatedSeries { value: delta.clone(), start, last_time: time, routing_key };
+            (series, delta.heap_bytes())
+        });
+
+        let sum = sum.ok_or("limit")?;
+        if is_new {
+            return Ok(Outcome::Started);
+        }
+        if start < sum.start {
+            return Err("delta.ErrOlderStart");
+        }
+        if time <= sum.last_time {
+            return Err("delta.ErrOutOfOrder");
+        }
+
+        // An incompatible point, such as one with different bucket bounds, resets the series.
+        match sum.value.checked_add(&delta) {
+            Some(total) => sum.value = total,
+            None => (sum.value, sum.start) = (delta, start),
+        }
+        sum.last_time = time;
+        sum.value.write(&mut entry.point);
+        entry.point.set_start_time(sum.start);
+        Ok(Outcome::Forwarded)
+    }
+
+    /// Returns a zero for each point of `totals` whose entry in `needs_zero` is set. Without it, `rate()` would
+    /// miss a restart on a new owner, unless the first delta is less than the former total.
+    fn zeros(&self, totals: &Telemetry, needs_zero: &[bool]) -> Telemetry {
+        let mut copy = Telemetry::empty(Kind::Metrics);
+        if !needs_zero.contains(&true) {
+            return copy;
+        }
+
+        totals.parts().iter().for_each(|part| copy.push(part.content()));
+        let mut needs_zero = needs_zero.iter();
+        copy.rewrite(Level::Item, &mut |entry| {
+            needs_zero.next() == Some(&true) && self.rewind(&mut entry.point).is_some()
+        })
+    }
+
+    /// Turns the first point of a series into its zero. A delta starts where the previous one ended, so the
+    /// zero follows the former owner's last point. Returns `None` if the start time is missing or implausible.
+    fn rewind(&self, point: &mut DataPoint<'_>) -> Option<()> {
+        let (start, end) = (point.start_time(), point.time());
+        let is_recent =
+            start != 0 && Duration::from_nanos(end.checked_sub(start)?) <= self.arguments.max_stale;
+        let range = zero_range(start, end).filter(|_| is_recent)?;
+
+        let value = PointValue::read(point)?;
+        value.delta_since(&value)?.write(point);
+        point.set_time(range.end);
+
+        match point {
+            DataPoint::Number(point) => point.set_exemplars(Vec::new()),
+            DataPoint::Histogram(point) => point.set_exemplars(Vec::new()),
+            DataPoint::Exponential(point) => point.set_exemplars(Vec::new()),
+            DataPoint::Summary(_) => {}
+        }
+        Some(())
+    }
+}
+
+fn is_scraped(entry: &otlp::Entry<'_>) -> bool {
+    entry.origin.is_some_and(|origin| origin.target.is_some())
 }
 
 /// A total restarts on its new owner. The former owner must forget it: if the resource returned, the old total

@@ -14,6 +14,9 @@ use testkit::CollectedTelemetry;
 
 use crate::support::scope;
 
+/// The index of the resource with the values of new cumulative series. The one before it has their zeros.
+const VALUES: usize = 1;
+
 /// Passes spans through a connector and returns its output as JSON.
 fn run_connector<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans: &[(&str, Value)]) -> Value {
     let consumer: Consumer = Receiver::new("to");
@@ -71,7 +74,7 @@ fn spanmetrics_counts_spans_and_records_durations() {
     let settings = "histogram {\nunit = \"s\"\nexplicit { buckets = [\"10ms\", \"1s\"] }\n}\ndimension { name = \"method\" }\nexemplars { enabled = true }\nexclude_dimensions = [\"span.kind\"]";
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("web", span("0000000000000002", "", 2, 500))];
     let output = run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans);
-    let metrics = metrics(&output, 0);
+    let metrics = metrics(&output, VALUES);
     let point = &metrics[0]["sum"]["dataPoints"][0];
     assert_eq!((&metrics[0]["name"], &point["asInt"]), (&json!("traces.span.metrics.calls"), &json!("2")));
     assert_eq!(
@@ -100,7 +103,7 @@ fn spanmetrics_writes_an_attribute_of_several_dimensions_once() {
             explicit { buckets = ["1s"] }
         }"#;
     let spans = [("web", span("0000000000000001", "", 2, 5)), ("web", span("0000000000000002", "", 2, 5))];
-    let metrics = metrics(&run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans), 0);
+    let metrics = metrics(&run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans), VALUES);
 
     let calls = &metrics[0]["sum"]["dataPoints"][0];
     assert_eq!(attributes(calls), "service.name=web method=GET");
@@ -117,7 +120,7 @@ fn spanmetrics_merges_dimension_values_with_the_same_string_form() {
     };
     let spans = [with_code(json!({"intValue": "200"})), with_code(json!({"stringValue": "200"}))];
     let settings = "histogram {\nexplicit { buckets = [\"1s\"] }\n}\ndimension { name = \"code\" }";
-    let metrics = metrics(&run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans), 0);
+    let metrics = metrics(&run_connector::<SpanMetrics>(settings, Kind::Metrics, &spans), VALUES);
     let points = metrics[0]["sum"]["dataPoints"].as_array().unwrap();
     assert_eq!(points.len(), 1);
     assert_eq!(points[0]["asInt"], "2");
@@ -133,8 +136,7 @@ fn servicegraph_pairs_client_and_server_spans() {
         ("alone", span("0000000000000003", "0000000000000009", 2, 15)),
     ];
     let output = run_connector::<ServiceGraph>("dimensions = [\"method\"]", Kind::Metrics, &spans);
-    // The first resource has the zeros.
-    let metrics = metrics(&output, 1);
+    let metrics = metrics(&output, VALUES);
     let names: Vec<&str> = metrics.iter().map(|metric| metric["name"].as_str().unwrap()).collect();
     assert_eq!(
         names,

@@ -188,6 +188,18 @@ fn example_needs_both_its_node_label_and_its_clustered_aggregate() {
 }
 
 #[test]
+fn only_a_label_that_can_differ_between_nodes_separates_their_series() {
+    let (before, after) = EXAMPLE.rsplit_once("\tendpoint {").unwrap();
+    let unlabeled = before.replace("[prometheus.relabel.node.", "[prometheus.remote_write.default.");
+
+    for (label, expected) in [("cluster", 2), ("collector", 0)] {
+        let text =
+            format!("{unlabeled}external_labels = {{ {label} = sys.env(\"NAME\") }}\nendpoint {{{after}");
+        assert_eq!(warnings_in(Deployment::Cluster, &text).len(), expected, "{label}");
+    }
+}
+
+#[test]
 fn node_specific_external_label_is_reported_behind_a_clustered_scrape() {
     let scrape = |enabled: bool, writer: &str| {
         format!(

@@ -37,6 +37,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "aggregate",
     "attribution",
     "byte_reader",
+    "chunk_cache",
     "cluster",
     "collector",
     "compare",

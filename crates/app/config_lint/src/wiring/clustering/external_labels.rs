@@ -7,7 +7,6 @@ use syntax::ast::{ExprKind, File};
 
 use super::ALLOW_DUPLICATES;
 use crate::replica_label::{REPLICA_LABEL, is_clustered, names_node};
-use crate::warning;
 use crate::wiring::{Component, Module};
 
 /// The components whose series move to another node if they enable clustering.
@@ -49,8 +48,11 @@ fn lint_writer(writer: &Component<'_>, source: &Component<'_>, warnings: &mut Ve
         );
         let help = format!(
             "add the label with prometheus.relabel to only the series that need it, or add the comment \
-             `// {ALLOW_DUPLICATES}` to the block if this is intended"
+             `// {ALLOW_DUPLICATES}` inside the block if this is intended"
         );
-        warnings.push(warning(&label.value, message).with_help(Some(&help)));
+
+        // The value may have its own warning about a variable that is not set here.
+        let warning = Diagnostic::warning(&label.value.file, label.key.span, message);
+        warnings.push(warning.with_help(Some(&help)));
     }
 }

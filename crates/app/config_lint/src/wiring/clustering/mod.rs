@@ -15,14 +15,16 @@ use std::collections::HashSet;
 
 use component::Replicas;
 use syntax::Diagnostic;
-use syntax::ast::{Body, File};
+use syntax::ast::{Body, Expr, ExprKind, File};
 
 use super::{Component, Module};
-use crate::replica_label::is_clustered;
+use crate::replica_label::{is_clustered, names_node};
 use crate::{Deployment, Environment};
 
 /// The comment that exempts a component from these warnings, also if it has no `clustering` block to disable.
 const ALLOW_DUPLICATES: &str = "collector:allow-duplicates";
+/// External labels that describe a whole cluster, also if their value comes from a variable.
+const SHARED_LABELS: [&str; 4] = ["cluster", "env", "environment", "k8s_cluster_name"];
 
 pub(super) fn lint(
     module: &Module<'_>,
@@ -74,8 +76,8 @@ fn unshared(source: &Component<'_>) -> Diagnostic {
         items(source)
     );
     let help = format!(
-        "run it in a collector outside the cluster, or add the comment `// {ALLOW_DUPLICATES}` to the block if \
-         each node reaches its own server at this address"
+        "run it in a collector outside the cluster, or add the comment `// {ALLOW_DUPLICATES}` inside the block \
+         if each node reaches its own server at this address"
     );
 
     source.warning(message, &help)
@@ -120,12 +122,18 @@ fn downstream<'m, 'a>(module: &'m Module<'a>, source: &'m Component<'a>) -> Opti
     })
 }
 
-/// Whether the external labels and the relabeling rules are literals. The URL and the credentials of an
-/// endpoint do not count, because they often come from variables that all nodes share.
+/// Whether the external labels and the relabeling rules are the same on all nodes. The URL and the
+/// credentials of an endpoint do not count, because they often come from variables that all nodes share.
 fn has_constant_labels(body: &Body) -> bool {
-    let external_labels = body.attribute("external_labels");
+    let is_literal = |expr: &Expr| syntax::references(expr).is_empty();
+    let is_constant = |labels: &Expr| match &labels.kind {
+        ExprKind::Object(labels) => labels.iter().all(|label| {
+            is_literal(&label.value) || SHARED_LABELS.contains(&&*label.key.name) && !names_node(&label.value)
+        }),
+        _ => is_literal(labels),
+    };
 
-    external_labels.is_none_or(|labels| syntax::references(&labels.value).is_empty())
+    body.attribute("external_labels").is_none_or(|labels| is_constant(&labels.value))
         && body.blocks().all(|block| match block.full_name().as_str() {
             "rule" | "write_relabel_config" => syntax::references_in_body(&block.body).is_empty(),
             _ => has_constant_labels(&block.body),

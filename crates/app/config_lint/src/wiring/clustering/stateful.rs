@@ -53,8 +53,8 @@ fn warning(component: &Component<'_>, effect: &str) -> Diagnostic {
     let message = format!("{} has no `clustering` block, so each node of a cluster {effect}", component.id);
     let help = format!(
         "add `clustering {{ enabled = true }}`; if related data already reaches one node, as behind \
-         otelcol.exporter.loadbalancing, set `enabled = false` or add the comment `// {ALLOW_DUPLICATES}` to the \
-         block"
+         otelcol.exporter.loadbalancing, set `enabled = false` or add the comment `// {ALLOW_DUPLICATES}` inside \
+         the block"
     );
 
     component.warning(message, &help)

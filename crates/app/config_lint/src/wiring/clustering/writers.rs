@@ -50,8 +50,9 @@ pub(super) fn lint(
             connector.id
         );
         let help = format!(
-            "add a node label and remove it in a clustered prometheus.aggregate, as in examples/traces/cluster.alloy; \
-             if each series exists on only one node, add the comment `// {ALLOW_DUPLICATES}` to the block"
+            "for Prometheus, add a node label and remove it in a prometheus.aggregate that has `clustering`, as in \
+             examples/traces/cluster.alloy; for OTLP, add an attribute that names the node; if each series exists \
+             on only one node, add the comment `// {ALLOW_DUPLICATES}` inside the block"
         );
         warnings.push(connector.warning(message, &help));
     }
