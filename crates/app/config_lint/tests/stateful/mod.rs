@@ -100,13 +100,20 @@ fn component_that_needs_related_data_is_named_unless_it_has_the_block_or_the_com
 }
 
 #[test]
-fn collector_outside_a_cluster_or_on_loopback_causes_no_warning() {
+fn collector_outside_a_cluster_causes_no_warning() {
     for name in [SAMPLER, GRAPH, SPAN_METRICS, ACCUMULATOR] {
         let component = component(name, "", TO_BACKEND);
         let standalone = format!("{}\n{component}\n{SURROUNDINGS}", receiver(name));
 
         assert_eq!(warnings_in(Deployment::Unknown, &standalone), [""; 0], "{name}");
-        assert_eq!(warnings(&[&receiver_at("127.0.0.1:4318", name), &component]), [""; 0], "{name}");
+    }
+}
+
+#[test]
+fn receiver_on_loopback_splits_only_traces() {
+    for (name, expected) in [(SAMPLER, 1), (GRAPH, 1), (SPAN_METRICS, 0), (ACCUMULATOR, 0)] {
+        let found = warnings(&[&receiver_at("127.0.0.1:4318", name), &component(name, "", TO_BACKEND)]);
+        assert_eq!(found.len(), expected, "{found:#?}");
     }
 }
 

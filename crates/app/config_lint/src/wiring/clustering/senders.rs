@@ -12,11 +12,15 @@ const SERVERS: [&str; 4] =
     ["faro.receiver", "otelcol.receiver.jaeger", "otelcol.receiver.otlp", "otelcol.receiver.zipkin"];
 const LOAD_BALANCER: &str = "otelcol.exporter.loadbalancing";
 
-/// Returns the receivers that other hosts can reach. If the module is its own first tier, those that do not
-/// lead to the load-balancing exporter are assumed to be its backends, and are omitted.
+/// Returns those of the [`servers`] that other hosts can reach.
+pub(super) fn public_servers<'m, 'a>(module: &'m Module<'a>) -> Vec<&'m Component<'a>> {
+    servers(module).into_iter().filter(|server| !is_loopback(server.body())).collect()
+}
+
+/// Returns the receivers of applications. If the module is its own first tier, those that do not lead to the
+/// load-balancing exporter are assumed to be its backends, and are omitted.
 pub(super) fn servers<'m, 'a>(module: &'m Module<'a>) -> Vec<&'m Component<'a>> {
-    let is_server =
-        |component: &&Component<'_>| component.is_one_of(&SERVERS) && !is_loopback(component.body());
+    let is_server = |component: &&Component<'_>| component.is_one_of(&SERVERS);
     let servers: Vec<_> = module.components.iter().filter(is_server).take(Module::MAX_CHAIN).collect();
 
     let is_first_tier = |server: &&'m Component<'a>| {

@@ -24,11 +24,10 @@ pub(super) fn lint(
             && component.nested("clustering").next().is_none()
             && !component.has_comment(files, ALLOW_DUPLICATES)
     };
-    let servers = senders::servers(module);
 
-    // The spans of a trace come from several hosts, whichever module receives them. Behind a clustered
-    // sampler, they are on one node.
-    let span_senders = [servers.clone(), senders::other_modules(module, environment)].concat();
+    // The spans of a trace come from several hosts, whichever module or address receives them. Behind a
+    // clustered sampler, they are on one node.
+    let span_senders = [senders::servers(module), senders::other_modules(module, environment)].concat();
     let gathers_traces =
         |component: &Component<'_>| component.name == SAMPLER && is_clustered(component.block);
     for component in senders::fed_by(module, &span_senders, |component| !gathers_traces(component)) {
@@ -42,7 +41,7 @@ pub(super) fn lint(
     let keeps_series = |component: &Component<'_>| {
         !component.is_one_of(&["otelcol.connector."]) && !super::writers::may_depend_on_node(component)
     };
-    for component in senders::fed_by(module, &servers, keeps_series) {
+    for component in senders::fed_by(module, &senders::public_servers(module), keeps_series) {
         if lacks_block(component, Related::Series) {
             warnings.push(warning(component, "writes its own total for each series that reaches it"));
         }

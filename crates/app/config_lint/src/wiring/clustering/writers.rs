@@ -32,7 +32,7 @@ pub(super) fn lint(
     environment: Environment,
     warnings: &mut Vec<Diagnostic>,
 ) {
-    let senders = [senders::servers(module), senders::other_modules(module, environment)].concat();
+    let senders = [senders::public_servers(module), senders::other_modules(module, environment)].concat();
     let connectors =
         senders::fed_by(module, &senders, |component| !may_depend_on_node(component)).into_iter().filter(
             |component| component.is_one_of(&CONNECTORS) && !component.has_comment(files, ALLOW_DUPLICATES),
