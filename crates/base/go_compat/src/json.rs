@@ -92,25 +92,3 @@ pub fn escape_html(json: &str) -> String {
 pub fn escape_separators(json: &str) -> String {
     json.replace('\u{2028}', "\\u2028").replace('\u{2029}', "\\u2029")
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn copying_runs_equals_writing_each_character() {
-        let text: String = ('\0'..'\u{2100}').chain("a\u{1f600}\"\"b".chars()).collect();
-
-        for encoder in [Encoder::Standard, Encoder::WithoutHtmlEscapes, Encoder::Iterator] {
-            let mut expected = String::from('"');
-            for character in text.chars() {
-                encoder.write_character(character, &mut expected);
-            }
-            expected.push('"');
-
-            let mut written = String::new();
-            encoder.write_string(&text, &mut written);
-            assert_eq!(written, expected);
-        }
-    }
-}

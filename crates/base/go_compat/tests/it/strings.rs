@@ -68,3 +68,17 @@ fn unquoting_accepts_every_quote_style() {
         assert_eq!(string::unquote(invalid), Err(UnquoteError::NotQuoted), "{invalid}");
     }
 }
+
+#[test]
+fn json_string_of_any_characters_is_valid_and_has_only_the_escapes_of_go() {
+    let text: String = ('\0'..'\u{2100}').chain("a\u{1f600}\"\"b".chars()).collect();
+    let plain = escape_separators(&serde_json::to_string(&text).unwrap());
+
+    for (encoder, expected) in
+        [(Encoder::Standard, escape_html(&plain)), (Encoder::WithoutHtmlEscapes, plain)]
+    {
+        let mut written = String::new();
+        encoder.write_string(&text, &mut written);
+        assert_eq!(written, expected);
+    }
+}
