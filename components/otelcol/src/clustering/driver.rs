@@ -330,7 +330,7 @@ impl<T: Routed> Driver<T> {
         drop(reply.send(response.ok_or(NotClustered)));
     }
 
-    /// Processes a message, whoever owns its records. Returns `None` if the component has stopped.
+    /// Processes a message, even if other nodes own its records. Returns `None` if the component has stopped.
     fn accept(&self, body: &[u8]) -> Option<Response> {
         self.shared.with_instance(|instance| {
             if !instance.has_capacity() {
