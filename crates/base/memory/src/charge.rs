@@ -16,6 +16,8 @@ pub enum ChargeKind {
     Cache,
     /// The series that running scrapes have found, and that no claim covers yet.
     NewSeries,
+    /// What running scrapes will allocate when their responses arrive.
+    AwaitedResponses,
     /// The targets of scrape jobs, without their series.
     Targets,
     /// The part of [`Self::Targets`] that the usage will include only after their first scrape.

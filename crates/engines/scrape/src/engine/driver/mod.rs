@@ -18,6 +18,7 @@ use tokio::task::{Id, JoinSet};
 use tokio::time::Instant;
 
 use crate::engine::compaction::relocate_entries;
+use crate::engine::concurrency::Concurrency;
 use crate::engine::entry::{PendingStale, ScheduleEntries, ScheduleEntry, ScrapeState, apply_handovers};
 use crate::engine::ids::{ClaimKey, Generation, TargetId};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
@@ -61,6 +62,7 @@ pub(super) struct Driver {
     releases: PendingReleases,
     schedule: Schedule,
     running: JoinSet<Box<ScrapeState>>,
+    concurrency: Concurrency,
     /// The IDs and keys of the targets that are being scraped.
     tasks: HashMap<Id, (TargetId, ClaimKey)>,
     syncs: u64,
@@ -80,6 +82,7 @@ pub(super) struct Driver {
 impl Driver {
     pub(super) fn new(shared: Arc<Shared>, job: Arc<Job>) -> Self {
         Self {
+            concurrency: Concurrency::new(shared.budget),
             shared,
             job,
             targets: TargetList::default(),
@@ -476,7 +479,7 @@ impl Driver {
                 self.end_series(id);
             } else if !entry.owned {
                 self.forget(id);
-            } else if self.admits_scrape() {
+            } else if self.concurrency.admits_scrape() {
                 self.on_slot(id, generation, now);
             } else {
                 // The burst after a takeover passes in a moment, and a late scrape is better than none.

@@ -3,7 +3,7 @@
 use tokio::task::{Id, JoinError};
 
 use super::Driver;
-use crate::engine::concurrency::{admits_concurrent_scrape, admits_first_scrape};
+use crate::engine::concurrency::admits_first_scrape;
 use crate::engine::entry::ScrapeState;
 use crate::engine::ids::{Generation, TargetId};
 use crate::engine::task::ScrapeTask;
@@ -36,11 +36,6 @@ impl Driver {
             self.shared.deps.metrics.slots_skipped.inc_by(skipped);
             self.scrape(id, slot, now);
         }
-    }
-
-    /// Returns whether there is memory for another scrape. If not, at least one is running.
-    pub(super) fn admits_scrape(&self) -> bool {
-        admits_concurrent_scrape(self.shared.budget, self.running.len())
     }
 
     fn scrape(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
@@ -81,6 +76,7 @@ impl Driver {
         let shared = self.shared.clone();
         let scrape_task = ScrapeTask { shared, scrape_state, timestamp, slot_start: nominal, forced_error };
         let task = self.running.spawn(attribution::inherit(scrape_task.run())).id();
+        self.concurrency.set_running(self.running.len());
         entry.last_started_slot = Some(slot);
         entry.running_task = Some(task);
         self.tasks.insert(task, (id, key));
@@ -90,6 +86,8 @@ impl Driver {
     }
 
     pub(super) fn on_scrape_finished(&mut self, result: Result<(Id, Box<ScrapeState>), JoinError>) {
+        self.concurrency.set_running(self.running.len());
+
         let (task, scrape_state) = match result {
             Ok((task, scrape_state)) => (task, Some(scrape_state)),
             Err(error) => {
@@ -150,7 +148,7 @@ impl Driver {
     fn scrape_delayed(&mut self, id: TargetId, slot: SlotNumber, now: i64) {
         let is_current =
             self.entries.get(&id).is_some_and(|entry| now < entry.timetable.slot_start_ms(slot.next()));
-        if is_current && self.stopping.is_none() && self.admits_scrape() {
+        if is_current && self.stopping.is_none() && self.concurrency.admits_scrape() {
             self.scrape(id, slot, now);
         } else {
             self.shared.deps.metrics.slots_skipped.inc();
