@@ -1,9 +1,9 @@
 //! Encodes batches into request bodies: `snappy(WriteRequest)` for remote write 1.0 and `snappy(Request)` for
 //! 2.0.
 //!
-//! Recurring series are filled into templates (see `template`). Small batches, series that occur once, and
-//! timestamps that templates cannot represent are encoded row by row. Both paths produce snappy fragments,
-//! which are concatenated under one length prefix. `shards` sends the requests.
+//! Recurring series are filled into templates (see `template`). Small batches, series that occur once or
+//! rarely, and timestamps that templates cannot represent are encoded row by row. Both paths produce snappy
+//! fragments, which are concatenated under one length prefix. `shards` sends the requests.
 
 mod cache;
 mod extras;
@@ -52,6 +52,9 @@ const REPLACE_THRESHOLD_EIGHTHS: usize = 7;
 /// A template cannot refer to the series of another target. For a batch with fewer rows, that costs many bytes,
 /// and encoding it takes little time beside its scrape.
 const MIN_TEMPLATE_ROWS: usize = 256;
+/// A template takes the same memory at any scrape interval, but saves CPU time in proportion to the scrapes.
+/// Targets with at least this interval, in milliseconds, get none (ADR 112).
+const SLOW_INTERVAL_MS: i64 = 20_000;
 
 /// The protobuf message of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -113,8 +116,8 @@ struct ChunkView<'a> {
     oldest: i64,
     /// See [`Batch::is_exemplars_only`].
     exemplars_only: bool,
-    /// The rows of the whole batch.
-    batch_len: usize,
+    /// Whether the batch is large and frequent enough for templates.
+    deserves_template: bool,
 }
 
 /// The template selected for a part.
@@ -184,6 +187,7 @@ impl Encoder {
         scratch: &mut Scratch,
     ) -> usize {
         let exemplars_only = batch.is_exemplars_only();
+        let deserves_template = self.deserves_template(batch);
         let mut first = 0;
 
         for original in batch.layout.chunks() {
@@ -202,7 +206,7 @@ impl Encoder {
                     extras: Extras::for_rows(batch.details.as_deref(), &rows),
                     oldest,
                     exemplars_only,
-                    batch_len: batch.len(),
+                    deserves_template,
                 };
 
                 let next_row = self.add_part(request, &part, from.saturating_sub(first), scratch);
@@ -273,9 +277,18 @@ impl Encoder {
         self.max_samples.min(MAX_CHUNK_SERIES)
     }
 
+    /// Returns whether templates save enough CPU time on this batch to be worth their memory and bytes.
+    fn deserves_template(&self, batch: &Batch) -> bool {
+        // Without templates, version 2 would look up each string of each series in the request's symbols.
+        let is_slow =
+            self.message == Message::V1 && batch.slot.is_some_and(|slot| slot.interval >= SLOW_INTERVAL_MS);
+
+        batch.len() >= self.min_template_rows && !is_slow
+    }
+
     /// Selects a template for the part, if one is suitable.
     fn select_template(&self, part: &ChunkView<'_>) -> Option<SelectedTemplate> {
-        if part.batch_len < self.min_template_rows {
+        if !part.deserves_template {
             return None;
         }
 

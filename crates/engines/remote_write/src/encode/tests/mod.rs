@@ -165,6 +165,22 @@ fn small_targets_need_no_more_bytes_than_compressing_the_whole_request() {
 }
 
 #[test]
+fn only_targets_with_a_short_interval_get_templates() {
+    for (interval, has_templates) in [(15_000, true), (20_000, false), (60_000, false)] {
+        let encoder = plain(2000).joining_small_batches();
+        let layout = node_exporter_layout(600);
+        let mut batch = Batch::new(1, layout.clone(), NOW, values(&layout, 1.0));
+        batch.slot = Some(model::Slot { interval, ..model::Slot::default() });
+
+        for _ in 0..3 {
+            let bodies = finish(encode(&encoder, std::slice::from_ref(&batch), i64::MIN));
+            assert_eq!(decode(&bodies[0]), expected(&batch, &Labels::empty(), None, i64::MIN));
+        }
+        assert_eq!(encoder.template_usage().bytes > 0, has_templates, "{interval} ms");
+    }
+}
+
+#[test]
 fn small_and_large_batches_keep_their_order() {
     let encoder = plain(2000).joining_small_batches();
     let layouts = [5, 600, 7, 200, 300, 1].map(node_exporter_layout);
