@@ -63,7 +63,7 @@ impl Driver {
     /// Runs the node until it has left.
     pub(super) async fn run(mut self, mut inputs: Inputs) {
         while !self.leave.is_finished(&self.cx, self.peers.open_streams()) {
-            let batch = inputs.next().await;
+            let batch = inputs.next(self.cx.members.is_empty()).await;
             // First, so that a stall of this process does not count as its peers' silence.
             self.step(|driver| driver.cx.members.advance(driver.io.local().heartbeats.take(), driver.cx.now));
             // Second, so that an expired lease is detected before an input can renew it.

@@ -5,7 +5,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, Interval, MissedTickBehavior, interval},
+    time::{Instant, Interval, MissedTickBehavior, interval_at},
 };
 
 use super::keys::NextOwner;
@@ -26,7 +26,14 @@ use crate::{
 /// The tick interval.
 const TICK: Duration = Duration::from_millis(100);
 
-const TICKS_PER_SECOND: u64 = 10;
+/// The tick interval of a node that knows no other, and has had no input for [`QUIET_AFTER`]. Such a node has
+/// no failure to detect, and ticks only to renew its lease.
+const QUIET_TICK: Duration = Duration::from_millis(250);
+
+/// It covers the short waits that follow an input, such as that for the next view.
+const QUIET_AFTER: Duration = Duration::from_secs(3);
+
+const SECOND: Duration = Duration::from_secs(1);
 
 /// The maximum number of commands per batch. Batching lets the machine process handovers together.
 const COMMAND_BATCH: usize = 1024;
@@ -47,7 +54,7 @@ pub(super) enum Input {
     /// The queues that are behind.
     Backlogs(Backlogs),
     Tick,
-    /// Follows every tenth tick.
+    /// Follows a tick once per second.
     Second,
 }
 
@@ -165,19 +172,35 @@ pub(super) struct Inputs {
     events: mpsc::Receiver<Event>,
     commands: mpsc::UnboundedReceiver<Input>,
     ticks: Interval,
-    tick_count: u64,
+    /// The sum of the tick intervals since the last [`Input::Second`].
+    since_second: Duration,
+    /// When the last input other than a tick arrived.
+    last_input_at: Instant,
+}
+
+fn ticks_from(start: Instant, period: Duration) -> Interval {
+    let mut ticks = interval_at(start, period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    ticks
 }
 
 impl Inputs {
     pub(super) fn new(events: mpsc::Receiver<Event>) -> (Commands, Self) {
         let (sender, commands) = mpsc::unbounded_channel();
-        let mut ticks = interval(TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        (Commands(sender), Self { events, commands, ticks, tick_count: 0 })
+        let now = Instant::now();
+        let ticks = ticks_from(now, TICK);
+
+        (Commands(sender), Self { events, commands, ticks, since_second: Duration::ZERO, last_input_at: now })
     }
 
-    /// Waits for the next batch.
-    pub(super) async fn next(&mut self) -> Vec<Input> {
+    /// Waits for the next batch. `is_alone` specifies that the node knows no other node, not even a lost one.
+    pub(super) async fn next(&mut self, is_alone: bool) -> Vec<Input> {
+        let is_quiet = is_alone && self.last_input_at.elapsed() >= QUIET_AFTER;
+        let period = if is_quiet { QUIET_TICK } else { TICK };
+        if period != self.ticks.period() {
+            self.ticks = ticks_from(Instant::now() + TICK, period);
+        }
+
         let mut batch = Vec::new();
         let mut events = Vec::new();
 
@@ -186,14 +209,60 @@ impl Inputs {
                 batch.extend(events.into_iter().map(Input::Stream));
             }
             _ = self.commands.recv_many(&mut batch, COMMAND_BATCH) => {}
-            _ = self.ticks.tick() => {
-                self.tick_count += 1;
-                batch.push(Input::Tick);
-                if self.tick_count.is_multiple_of(TICKS_PER_SECOND) {
-                    batch.push(Input::Second);
-                }
-            }
+            _ = self.ticks.tick() => return self.tick(),
         }
+
+        self.last_input_at = Instant::now();
         batch
+    }
+
+    fn tick(&mut self) -> Vec<Input> {
+        self.since_second += self.ticks.period();
+        if self.since_second < SECOND {
+            return vec![Input::Tick];
+        }
+
+        self.since_second -= SECOND;
+        vec![Input::Tick, Input::Second]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the time between the next two ticks.
+    async fn tick_interval(inputs: &mut Inputs, is_alone: bool) -> Duration {
+        while !matches!(inputs.next(is_alone).await[0], Input::Tick) {}
+
+        let start = Instant::now();
+        inputs.next(is_alone).await;
+        start.elapsed()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_lone_node_without_input_ticks_less_often() {
+        let (_events, receiver) = mpsc::channel(1);
+        let (commands, mut inputs) = Inputs::new(receiver);
+        tokio::time::sleep(QUIET_AFTER).await;
+
+        assert_eq!(tick_interval(&mut inputs, false).await, TICK);
+        assert_eq!(tick_interval(&mut inputs, true).await, QUIET_TICK);
+
+        commands.send(Input::ConfigHash("new".to_owned()));
+        assert_eq!(tick_interval(&mut inputs, true).await, TICK);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn seconds_keep_their_length_in_a_quiet_node() {
+        let (_events, receiver) = mpsc::channel(1);
+        let (_commands, mut inputs) = Inputs::new(receiver);
+
+        let start = Instant::now();
+        for _ in 0..60 {
+            while !matches!(inputs.next(true).await[..], [_, Input::Second]) {}
+        }
+
+        assert_eq!(start.elapsed().as_secs_f64().round(), 60.0);
     }
 }

@@ -327,6 +327,11 @@ impl Members {
         self.alive().filter(|record| record.state == state).count()
     }
 
+    /// Returns whether no other node is known, not even one that was lost or has left.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
     /// Returns all remembered names, including this node's. Gossip's digest may contain all of them.
     pub(crate) fn remembered_names(&self) -> impl Iterator<Item = &str> {
         self.entries.keys().map(|name| &**name).chain([&*self.me.name])

@@ -157,6 +157,9 @@ impl Admission {
             }
 
             sleep(if failed.is_empty() { STALENESS_INTERVAL } else { STALENESS_COMPARE_INTERVAL }).await;
+            if previous.is_empty() {
+                self.cluster.wait_for_peer().await;
+            }
         }
     }
 

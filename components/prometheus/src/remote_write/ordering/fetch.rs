@@ -24,6 +24,8 @@ pub(super) async fn fetch_backlogs(peers: PeerClient, witness: Arc<Mutex<Witness
     let mut next_sample = Instant::now();
 
     loop {
+        peers.cluster.wait_for_peer().await;
+
         let members = peers.cluster.peers();
         let mut behind = witnessed(&members);
         behind.retain(|peer| peers.may_be_behind(&peer.backlogs));

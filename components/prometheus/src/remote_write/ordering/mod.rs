@@ -45,6 +45,8 @@ const STOPPED_REPORT_RETENTION: Duration = Duration::from_secs(30);
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often an endpoint checks whether it is behind.
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// The additional time between checks while the node has no peer.
+const LONE_BACKLOG_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long newer samples wait for the older ones of an unavailable node: `--cluster.backlog-wait`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -167,7 +169,11 @@ impl SampleOrdering {
         });
 
         let flags = Arc::new(BacklogFlags::new(cluster.clone()));
-        drop(attribution::spawn(publish_backlogs(endpoints.clone(), Arc::downgrade(&flags))));
+        drop(attribution::spawn(publish_backlogs(
+            cluster.clone(),
+            endpoints.clone(),
+            Arc::downgrade(&flags),
+        )));
         Self { cluster, component: id.to_owned(), wait: wait.0, endpoints, flags, targets }
     }
 
@@ -236,7 +242,7 @@ impl SampleOrdering {
 }
 
 /// Keeps the flags up to date until the component stops.
-async fn publish_backlogs(endpoints: Arc<Endpoints>, flags: Weak<BacklogFlags>) {
+async fn publish_backlogs(cluster: Cluster, endpoints: Arc<Endpoints>, flags: Weak<BacklogFlags>) {
     while let Some(flags) = flags.upgrade() {
         for (_, reporter) in endpoints.select(BacklogReporter::is_running) {
             reporter.flag_backlog(&flags, Origin::ThisNode);
@@ -245,6 +251,9 @@ async fn publish_backlogs(endpoints: Arc<Endpoints>, flags: Weak<BacklogFlags>) 
 
         drop(flags);
         sleep(BACKLOG_CHECK_INTERVAL).await;
+
+        // Only peers read the flags. The timeout ends this task after the component has stopped.
+        let _ = timeout(LONE_BACKLOG_CHECK_INTERVAL, cluster.wait_for_peer()).await;
     }
 }
 
