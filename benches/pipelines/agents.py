@@ -1,0 +1,137 @@
+"""Starts the programs that are compared, each with its own directory, addresses and receiver."""
+
+import json
+import os
+import re
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import Enum, auto
+from pathlib import Path
+
+from processes import Process, Workspace, fetch, free_address
+from receiver import Receiver, Route
+
+# The arguments of a configuration block, or a YAML mapping.
+Settings = Mapping[str, object]
+
+
+class Dialect(Enum):
+    """The configuration format and the flags of a program."""
+
+    ALLOY = auto()
+    VMAGENT = auto()
+    PROMETHEUS = auto()
+
+
+@dataclass(frozen=True)
+class Program:
+    """An executable, with the name that the results use."""
+
+    name: str
+    path: Path
+    dialect: Dialect
+    flags: Sequence[str] = ()
+
+
+@dataclass
+class Feed:
+    """Counts what one source has offered to an agent."""
+
+    # The route at which the items must arrive.
+    route: Route
+    # The scheduled rate of scrapes, requests or writes.
+    operations_per_second: float
+    operations: int = 0
+    items: int = 0
+
+    def record(self, items: int) -> None:
+        """Counts one operation."""
+        self.operations += 1
+        self.items += items
+
+
+class MeasuredProcess(Process):
+    """A process with the counters that small differences require."""
+
+    @property
+    def pid(self) -> int:
+        """Its process ID."""
+        return self._child.pid
+
+    def cpu_seconds(self) -> float:
+        """Reads the clock of clock_getcpuclockid(3), because /proc counts in steps of 10 ms."""
+        return time.clock_gettime(~self.pid << 3 | 2)
+
+    def sleeps_by_thread(self) -> dict[str, int]:
+        """Returns the voluntary context switches of each thread. Each of them precedes a wake-up."""
+        counts = {}
+        for thread in Path(f"/proc/{self.pid}/task").iterdir():
+            # The thread may have ended.
+            with suppress(OSError):
+                if found := re.search(r"^voluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text(), re.MULTILINE):
+                    counts[thread.name] = int(found[1])
+
+        return counts
+
+
+def block(header: str, arguments: Settings, *lines: str) -> str:
+    """Formats a block of Alloy's syntax. The lines are child blocks, or arguments that have expressions."""
+
+    def literal(value: object) -> str:
+        if isinstance(value, dict):
+            return "{" + ", ".join(f"{json.dumps(key)} = {literal(item)}" for key, item in value.items()) + "}"
+        if isinstance(value, list):
+            return "[" + ", ".join(map(literal, value)) + "]"
+        return json.dumps(value)
+
+    assignments = (f"{name} = {literal(value)}" for name, value in arguments.items())
+    return "\n".join([header + " {", *assignments, *lines, "}\n"])
+
+
+class Agent:
+    """One process of a program. Its addresses are known before it starts, so its configuration can name them."""
+
+    process: MeasuredProcess
+
+    def __init__(self, workspace: Workspace, program: Program, role: str = "") -> None:
+        self.program = program
+        self.role = role
+        self.workspace = workspace.child(f"{program.name}-{role}" if role else program.name)
+        self.receiver = Receiver(workspace.cleanup)
+        self.feeds: list[Feed] = []
+
+        # Separate hosts, because an unused port is not reserved.
+        self._address = free_address()
+        self.input_address = free_address("127.0.0.3") if program.dialect is Dialect.ALLOY else self._address
+
+    def add_feed(self, route: Route, operations_per_second: float) -> Feed:
+        """Registers a source, whose items the agent must deliver."""
+        self.feeds.append(Feed(route, operations_per_second))
+        return self.feeds[-1]
+
+    def start(self, configuration: str, flags: Sequence[str] = (), environment: Mapping[str, str] | None = None) -> None:
+        """Starts the process, and waits until it is ready."""
+        file = self.workspace.write("configuration", configuration)
+        command = [str(self.program.path), *self._arguments(file), *flags, *self.program.flags]
+
+        # No proxy or runtime setting of the caller applies.
+        variables = {"PATH": os.environ["PATH"], **(environment or {})}
+        self.process = MeasuredProcess(command, self.workspace.directory / f"{self.program.name}.log", variables)
+        self.workspace.cleanup.callback(self.process.close)
+        self.process.wait_until_ready(lambda: fetch(self._address, "/-/ready"))
+
+    def _arguments(self, file: Path) -> list[str]:
+        storage = self.workspace.directory / "storage"
+
+        match self.program.dialect:
+            case Dialect.ALLOY:
+                addresses = [f"--server.http.listen-addr={self._address}", f"--cluster.advertise-address={self._address}"]
+                return ["run", str(file), f"--storage.path={storage}", *addresses, "--stability.level=experimental", "--disable-reporting"]
+            case Dialect.VMAGENT:
+                # By default, it would send metadata with every scrape, which makes it more expensive.
+                output = [f"-remoteWrite.url={self.receiver.url}{Route.REMOTE_WRITE}", "-remoteWrite.forcePromProto", "-enableMetadata=false"]
+                return [f"-promscrape.config={file}", f"-remoteWrite.tmpDataPath={storage}", f"-httpListenAddr={self._address}", *output]
+            case Dialect.PROMETHEUS:
+                return ["--agent", f"--config.file={file}", f"--storage.agent.path={storage}", f"--web.listen-address={self._address}"]
