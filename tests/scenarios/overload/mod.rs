@@ -12,6 +12,7 @@ mod mixed;
 mod rig;
 mod scrapes;
 mod spikes;
+mod stall;
 mod traffic;
 
 /// Declares the tests of each dimension. An attribute applies to the one with the smaller limit.
@@ -51,6 +52,7 @@ sweep! {
     #[ignore = "cargo xtask test --full overload"] inputs::traces,
     #[ignore = "cargo xtask test --full overload"] cloud::cloud_series,
     #[ignore = "cargo xtask test --full overload"] scrapes::replaced_targets,
+    #[ignore = "cargo xtask test --full overload"] stall::stalled_targets,
     #[ignore = "cargo xtask test --full overload"] spikes::spike_of_pods,
     #[ignore = "cargo xtask test --full overload"] spikes::spike_of_series,
     #[ignore = "cargo xtask test --full overload"] spikes::spike_of_files,

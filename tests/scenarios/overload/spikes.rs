@@ -163,7 +163,6 @@ pub async fn spike_of_series(limit_mib: usize) {
 }
 
 pub async fn spike_of_files(limit_mib: usize) {
-    const SPIKE_FACTOR: usize = 16;
     const SENT: &str = "loki_write_sent_entries_total|tenant=\"work\"";
 
     let pipeline = FILE_PIPELINE.replace("loki.write.load", "loki.process.load")
@@ -177,7 +176,12 @@ pub async fn spike_of_files(limit_mib: usize) {
     let logs = rig.dir.path().join("logs");
     std::fs::create_dir(&logs).unwrap();
 
-    let count = 24 * limit_mib;
+    // The old work, the survivors and the new work each stay open, in three quarters of the descriptors.
+    platform::process::raise_open_files_limit().unwrap();
+    let descriptors = platform::process::open_files_limit().map_or(usize::MAX, |limit| limit as usize);
+    let count = (24 * limit_mib).min(descriptors / 5);
+    let spike = 384 * limit_mib;
+
     let path = |kind: &str, number: usize| logs.join(format!("{kind}-{number:040}.log"));
     let write = |kind: &str, numbers: Range<usize>| {
         numbers.for_each(|number| std::fs::write(path(kind, number), format!("{kind}\n")).unwrap());
@@ -187,10 +191,10 @@ pub async fn spike_of_files(limit_mib: usize) {
         write("work", 0..count);
         wait_for_count(&rig, SENT, count, TIMEOUT).await;
 
-        write("spike", 0..SPIKE_FACTOR * count);
+        write("spike", 0..spike);
         rig.endure("loki.source.file.load", "memory").await;
 
-        for number in (0..SPIKE_FACTOR * count).filter(|number| !number.is_multiple_of(SPIKE_FACTOR)) {
+        for number in (0..spike).filter(|number| !number.is_multiple_of(spike / count)) {
             std::fs::remove_file(path("spike", number)).unwrap();
         }
         write("work", count..2 * count);
