@@ -75,3 +75,28 @@ fn unwatched_lines_keep_their_order() {
     assert_eq!(out, lines);
     assert_eq!(events.len(), 19, "7, 17, …, 97, and 70 to 79");
 }
+
+#[test]
+fn relabel_names_the_rule_that_drops_a_line() {
+    let config = "forward_to = [to]\nrule {\nsource_labels = [\"app\"]\nregex = \"b\"\naction = \"drop\"\n}";
+    let receiver = LogsReceiver::new("to");
+    receiver.fill(CollectedLines::with(MockQueue::default()));
+    let arguments = syntax::decode_str(config, &Scope::new().with("to", receiver.to_value())).unwrap();
+    let setup = Setup::detached("loki.relabel.x", Path::new("/nowhere"), Services::default());
+    let (_component, exports) =
+        TransformComponent::<crate::relabel::Relabel>::build(arguments, &setup).unwrap();
+    let mut events = setup.tap().subscribe(TapFilter::default());
+
+    let streams = ["a", "b"].map(|app| [("app", app)].into_iter().collect::<Labels>());
+    let entries = [0, 1].map(|stream| Entry { time: 1, line: "text", stream, metadata: 0 });
+    let receipt = Receipt::default();
+    exports.receiver.consume(Lines {
+        entries: &entries,
+        streams: &streams,
+        metadata: &[],
+        receipt: &receipt,
+    });
+
+    assert_eq!(events.try_recv().unwrap().dropped_by, None);
+    assert_eq!(events.try_recv().unwrap().dropped_by.unwrap(), "rule 1 (drop where app matches \"b\")");
+}

@@ -96,6 +96,14 @@ impl Transform for Relabel {
             self.drops.report(&rule);
         }
     }
+
+    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+        let streams = lines.entries.iter().filter_map(|entry| lines.streams.get(entry.stream as usize));
+        let rule = self.finder.last_dropping_rule(streams.cloned());
+
+        self.apply(lines, next);
+        rule
+    }
 }
 
 impl Relabel {

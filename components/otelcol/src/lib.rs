@@ -9,6 +9,7 @@ pub mod beyla;
 mod client;
 mod clustering;
 pub mod connector;
+mod dropped;
 mod expansion;
 pub mod exporter;
 pub mod extension;

@@ -177,6 +177,13 @@ impl Transform for SecretFilter {
             next.consume(Lines { entries: &entries, streams: &streams, ..lines });
         }
     }
+
+    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+        self.apply(lines, next);
+
+        // This is the only reason for dropping a line. It is ignored for a line that has output.
+        Some("drop_on_timeout, after processing_timeout expired".to_owned())
+    }
 }
 
 /// Returns the index of the stream's copy with the timed-out label. It is never one of the first

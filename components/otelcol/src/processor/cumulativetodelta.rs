@@ -4,7 +4,7 @@ use std::mem::discriminant;
 use std::time::Duration;
 
 use byte_reader::ByteReader as _;
-use component::{BuildError, Fanout, Flush, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
 use model::flow::Consume as _;
 use model::source_state::SourceState;
 use otlp::{DataPoint, Entry, Kind, MetricKind, Otlp, Telemetry, Temporality};
@@ -16,6 +16,7 @@ use super::select::pattern;
 use super::streams::{
     CollectorVersion, InvalidState, MovableState, MovingStreams, Streams, has_temporality, is_monotonic,
 };
+use crate::dropped::keep_or_record;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -168,6 +169,7 @@ pub struct CumulativeToDelta {
     max_staleness: Duration,
     started_at: u64,
     streams: MovingStreams<Vec<Baseline>>,
+    dropped: DropRecorder<Otlp>,
 }
 
 impl Transform for CumulativeToDelta {
@@ -187,6 +189,7 @@ impl Transform for CumulativeToDelta {
             max_staleness: if stale.is_zero() { Duration::from_secs(3600) } else { stale },
             started_at: otlp::now(),
             streams: MovingStreams::new(setup, CollectorVersion::Ignored)?,
+            dropped: DropRecorder::new(setup),
         })
     }
 
@@ -217,7 +220,9 @@ impl Transform for CumulativeToDelta {
             let is_selected = is_convertible
                 && !self.include.matches(&name, shape).contains(&Some(false))
                 && !self.exclude.matches(&name, shape).contains(&Some(true));
-            !is_selected || self.convert_point(entry, streams)
+
+            let outcome = if is_selected { self.convert_point(entry, streams) } else { Ok(()) };
+            keep_or_record(&self.dropped, entry, outcome)
         });
         if !deltas.is_empty() {
             next.consume(deltas);
@@ -230,16 +235,20 @@ impl Transform for CumulativeToDelta {
 }
 
 impl CumulativeToDelta {
-    /// Converts a point to a delta in place. Returns whether the point should be forwarded.
-    fn convert_point(&self, entry: &mut Entry<'_>, streams: &mut Streams<Vec<Baseline>>) -> bool {
+    /// Converts a point to a delta in place. An error is the reason for dropping the point.
+    fn convert_point(
+        &self,
+        entry: &mut Entry<'_>,
+        streams: &mut Streams<Vec<Baseline>>,
+    ) -> Result<(), &'static str> {
         if !has_temporality(entry, Temporality::CUMULATIVE) {
-            return true;
+            return Ok(());
         }
         entry.data.set_temporality(Temporality::DELTA);
         if entry.point.has_no_recorded_value() {
-            return false;
+            return Err("the conversion, because the point has no recorded value");
         }
-        let Some(mut current) = PointValue::read(&entry.point) else { return true };
+        let Some(mut current) = PointValue::read(&entry.point) else { return Ok(()) };
         let start = entry.point.start_time();
         let time = entry.point.time();
         let is_empty = matches!(&entry.point, DataPoint::Number(point) if point.value().is_none());
@@ -248,7 +257,7 @@ impl CumulativeToDelta {
         let baselines = streams.get_or_insert(entry, usize::MAX, || {
             (Vec::with_capacity(1), size_of::<Baseline>() + current.heap_bytes())
         });
-        let Some(baselines) = baselines else { return false };
+        let baselines = baselines.ok_or("the memory limit for series")?;
         // As in Alloy, a new start time or a change between integer, double and no value begins a new series.
         let is_same_series = |baseline: &Baseline| {
             baseline.start == start
@@ -266,18 +275,19 @@ impl CumulativeToDelta {
         baselines.push(Baseline { start, time, value: current, is_empty });
         remove_extremes(&mut entry.point);
         let Some(previous) = previous else {
-            return match self.initial_value {
+            let is_kept = match self.initial_value {
                 InitialValue::Auto => start >= tracked_since && start != time,
                 InitialValue::Keep => true,
                 InitialValue::Drop => false,
             };
+            return if is_kept { Ok(()) } else { Err("initial_value, as the first point of its series") };
         };
 
         // After a decrease without a new start time, it is unknown how much of the value was already counted.
-        let Some(delta) = delta else { return false };
+        let delta = delta.ok_or("the conversion, because the series was reset without a new start time")?;
         entry.point.set_start_time(previous.time);
         delta.write(&mut entry.point);
-        true
+        Ok(())
     }
 }
 
@@ -324,7 +334,9 @@ mod tests {
 
             let bytes = otlp::from_json(Kind::Metrics, request.as_bytes()).unwrap();
             let telemetry = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap();
-            !telemetry.rewrite(Level::Item, &mut |entry| processor.convert_point(entry, streams)).is_empty()
+            !telemetry
+                .rewrite(Level::Item, &mut |entry| processor.convert_point(entry, streams).is_ok())
+                .is_empty()
         };
 
         let admitted = (0..100).filter(|pod| is_forwarded(&mut streams, *pod, 1)).count();

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Flush, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{DataPoint, Kind, Level, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
@@ -15,6 +15,7 @@ use super::point_value::PointValue;
 use super::streams::{Streams, has_temporality};
 use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
 use crate::connector::flush_clock::zero_range;
+use crate::dropped::{copy_without_receipts, keep_or_record};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -67,6 +68,34 @@ enum Outcome {
     Forwarded,
 }
 
+/// Why a point is dropped.
+#[derive(Clone, Copy)]
+enum DropReason {
+    Limit,
+    OlderStart,
+    OutOfOrder,
+}
+
+impl DropReason {
+    /// Returns the `error` label of the counter of points.
+    const fn label(self) -> &'static str {
+        match self {
+            Self::Limit => "limit",
+            Self::OlderStart => "delta.ErrOlderStart",
+            Self::OutOfOrder => "delta.ErrOutOfOrder",
+        }
+    }
+
+    /// Returns the text for live debugging.
+    const fn description(self) -> &'static str {
+        match self {
+            Self::Limit => "max_streams or the memory limit for series",
+            Self::OlderStart => "its start time, which is older than that of its series",
+            Self::OutOfOrder => "its timestamp, which is not newer than the latest of its series",
+        }
+    }
+}
+
 /// The `otelcol.processor.deltatocumulative` component.
 pub struct DeltaToCumulative {
     arguments: Arguments,
@@ -74,6 +103,7 @@ pub struct DeltaToCumulative {
     streams: Arc<Mutex<Streams<AccumulatedSeries>>>,
     tracked: IntGauge,
     points: IntCounterVec,
+    dropped: DropRecorder<Otlp>,
 }
 
 impl Transform for DeltaToCumulative {
@@ -104,6 +134,7 @@ impl Transform for DeltaToCumulative {
             streams: Arc::new(Mutex::new(Streams::new(setup)?)),
             tracked: tracked.map_err(BuildError::new)?,
             points: points.map_err(BuildError::new)?,
+            dropped: DropRecorder::new(setup),
         })
     }
 
@@ -128,12 +159,12 @@ impl Transform for DeltaToCumulative {
         let mut needs_zero = Vec::new();
         let summed = self.streams.lock().rewrite(telemetry, next, |streams, entry| {
             let outcome = self.add(streams, entry);
-            self.points.with_label_values(&[outcome.err().unwrap_or_default()]).inc();
+            self.points.with_label_values(&[outcome.err().map_or("", DropReason::label)]).inc();
 
             if is_clustered {
                 needs_zero.extend(outcome.map(|outcome| outcome == Outcome::Started && !is_scraped(entry)));
             }
-            outcome.is_ok()
+            keep_or_record(&self.dropped, entry, outcome.map(drop).map_err(DropReason::description))
         });
 
         let mut output = self.zeros(&summed, &needs_zero);
@@ -151,12 +182,12 @@ impl Transform for DeltaToCumulative {
 }
 
 impl DeltaToCumulative {
-    /// Replaces a delta with the total of its series. An error is the label of the counter of dropped points.
+    /// Replaces a delta with the total of its series.
     fn add(
         &self,
         streams: &mut Streams<AccumulatedSeries>,
         entry: &mut otlp::Entry<'_>,
-    ) -> Result<Outcome, &'static str> {
+    ) -> Result<Outcome, DropReason> {
         if !has_temporality(entry, Temporality::DELTA) {
             return Ok(Outcome::Forwarded);
         }
@@ -181,15 +212,15 @@ impl DeltaToCumulative {
             (series, delta.heap_bytes())
         });
 
-        let sum = sum.ok_or("limit")?;
+        let sum = sum.ok_or(DropReason::Limit)?;
         if is_new {
             return Ok(Outcome::Started);
         }
         if start < sum.start {
-            return Err("delta.ErrOlderStart");
+            return Err(DropReason::OlderStart);
         }
         if time <= sum.last_time {
-            return Err("delta.ErrOutOfOrder");
+            return Err(DropReason::OutOfOrder);
         }
 
         // An incompatible point, such as one with different bucket bounds, resets the series.
@@ -206,12 +237,11 @@ impl DeltaToCumulative {
     /// Returns a zero for each point of `totals` whose entry in `needs_zero` is set. Without it, `rate()` would
     /// miss a restart on a new owner, unless the first delta is less than the former total.
     fn zeros(&self, totals: &Telemetry, needs_zero: &[bool]) -> Telemetry {
-        let mut copy = Telemetry::empty(Kind::Metrics);
         if !needs_zero.contains(&true) {
-            return copy;
+            return Telemetry::empty(Kind::Metrics);
         }
 
-        totals.parts().iter().for_each(|part| copy.push(part.content()));
+        let copy = copy_without_receipts(totals);
         let mut needs_zero = needs_zero.iter();
         copy.rewrite(Level::Item, &mut |entry| {
             needs_zero.next() == Some(&true) && self.rewind(&mut entry.point).is_some()

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Setup, Transform};
 use drop_report::DropReporter;
 use model::Truncated;
 use model::flow::Consume as _;
@@ -11,12 +11,13 @@ use ottl::{Condition, Context, Scratch};
 use prometheus::IntCounter;
 use syntax::Block;
 
-use super::statements::{ErrorMode, StatementFailures, failure_units, reject};
+use super::statements::{ErrorMode, PROPAGATED_ERROR, StatementFailures, failure_units, reject};
+use crate::dropped::copy_without_receipts;
 use crate::output::DebugMetrics;
 use crate::own_metrics::Identified;
 use crate::{Consumer, Exports, Output};
 
-/// The number of characters of a condition that the health message quotes.
+/// The number of characters of a condition that the health message and live debugging quote.
 const MAX_QUOTED_CHARS: usize = 200;
 
 /// Drops spans, span events, metrics, data points and log records that match OTTL conditions.
@@ -169,6 +170,7 @@ pub struct Filter {
     /// Counters of dropped items, indexed by signal.
     filtered: Vec<IntCounter>,
     drops: DropReporter,
+    dropped: DropRecorder<Otlp>,
 }
 
 /// The result of evaluating a group's conditions for one item.
@@ -202,18 +204,30 @@ impl Filter {
         let mut is_ok = true;
 
         for group in &self.groups[unit.kind() as usize] {
+            // A span that loses events is not a dropped item.
+            let is_observed = group.context != Context::SpanEvent && self.dropped.is_observed();
+            let input = is_observed.then(|| copy_without_receipts(&unit));
+            let mut matches = Vec::new();
+
             let mut last_index = None;
-            let mut keep = |entry: &Entry<'_>, scratch: &Scratch| match self.evaluate(group, entry, scratch) {
-                Evaluation::Matched(index) => {
-                    last_index = last_index.max(Some(index));
-                    false
+            let mut keep = |entry: &Entry<'_>, scratch: &Scratch| {
+                let matched = match self.evaluate(group, entry, scratch) {
+                    Evaluation::Matched(index) => Some(index),
+                    Evaluation::Unmatched => None,
+                    Evaluation::Failed => {
+                        is_ok = false;
+                        None
+                    }
+                };
+
+                last_index = last_index.max(matched);
+                if is_observed {
+                    matches.push(matched);
                 }
-                Evaluation::Unmatched => true,
-                Evaluation::Failed => {
-                    is_ok = false;
-                    true
-                }
+                matched.is_none()
             };
+
+            let before = unit.items();
             unit = unit.rewrite(group.context.level(), &mut |entry| {
                 if group.context != Context::SpanEvent {
                     return keep(entry, &scratch);
@@ -225,10 +239,35 @@ impl Filter {
                 true
             });
             *last_condition = last_index.map(|index| &*group.conditions[index].0).or(*last_condition);
+
+            self.dropped.count(unit.kind(), before.saturating_sub(unit.items()));
+            if let Some(input) = input {
+                self.publish_dropped(&input, group, &matches);
+            }
         }
 
         if is_ok { Ok(unit) } else { Err(unit) }
     }
+
+    /// Publishes what each condition has dropped. `matches` has the result for each entry of `input`.
+    ///
+    /// The items are extracted in a second pass, because the entry of a resource or scope does not have them.
+    fn publish_dropped(&self, input: &Telemetry, group: &ConditionGroup, matches: &[Option<usize>]) {
+        for (index, (condition, _)) in group.conditions.iter().enumerate() {
+            if !matches.contains(&Some(index)) || !self.dropped.is_observed() {
+                continue;
+            }
+
+            let mut matches = matches.iter();
+            let dropped =
+                input.clone().rewrite(group.context.level(), &mut |_| matches.next() == Some(&Some(index)));
+            self.dropped.publish(&dropped, describe(condition));
+        }
+    }
+}
+
+fn describe(condition: &str) -> String {
+    format!("the condition {:.MAX_QUOTED_CHARS$?}", Truncated(condition))
 }
 
 impl Transform for Filter {
@@ -252,6 +291,7 @@ impl Transform for Filter {
             failures: StatementFailures::new(setup)?,
             filtered: names.iter().map(counter).collect::<Result<_, _>>().map_err(BuildError::new)?,
             drops: DropReporter::new(setup.health()),
+            dropped: DropRecorder::new(setup),
         })
     }
 
@@ -276,7 +316,10 @@ impl Transform for Filter {
                     self.filtered[kind as usize].inc_by((before - kept.items()) as u64);
                     output.append(kept);
                 }
-                Err(failed) => reject(failed),
+                Err(failed) => {
+                    self.dropped.record(&failed, PROPAGATED_ERROR);
+                    reject(failed);
+                }
             }
         }
 
@@ -285,7 +328,7 @@ impl Transform for Filter {
         } else if let Some(condition) = last_condition
             && self.drops.should_sample()
         {
-            self.drops.report(&format!("the condition {:.MAX_QUOTED_CHARS$?}", Truncated(condition)));
+            self.drops.report(&describe(condition));
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Flush, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
 use model::flow::{Capacity, Consume as _, Signal as _};
 use otlp::{Otlp, Telemetry};
 use prometheus::IntCounter;
@@ -83,6 +83,7 @@ pub struct MemoryLimiter {
     /// 0 below the soft limit, 1 between the limits, 2 at or above the hard limit.
     state: AtomicU8,
     rejected: [IntCounter; 3],
+    dropped: DropRecorder<Otlp>,
 }
 
 impl Transform for MemoryLimiter {
@@ -106,7 +107,12 @@ impl Transform for MemoryLimiter {
             metrics.map_err(BuildError::new)?,
             logs.map_err(BuildError::new)?,
         ];
-        Ok(Self { arguments: arguments.clone(), state: AtomicU8::new(0), rejected })
+        Ok(Self {
+            arguments: arguments.clone(),
+            state: AtomicU8::new(0),
+            rejected,
+            dropped: DropRecorder::new(setup),
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -122,6 +128,7 @@ impl Transform for MemoryLimiter {
             return next.consume(telemetry);
         }
         self.rejected[telemetry.kind() as usize].inc_by(telemetry.items() as u64);
+        self.dropped.record(&telemetry, "the hard memory limit");
         Otlp::discard_as_lost(telemetry);
     }
 

@@ -4,7 +4,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use byte_reader::ByteReader as _;
-use component::{BuildError, Fanout, Flush, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
 use model::flow::Consume as _;
 use model::source_state::SourceState;
 use otlp::encode::Number;
@@ -15,6 +15,7 @@ use syntax::Block;
 use super::point_value::PointValue;
 use super::select::pattern;
 use super::streams::{CollectorVersion, InvalidState, MovableState, MovingStreams, Streams};
+use crate::dropped::keep_or_record;
 use crate::exporter::resource_groups::split_by_resource;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
@@ -196,6 +197,7 @@ pub struct MetricStartTime {
     /// The start time for batches without a start time metric.
     fallback_start: u64,
     streams: MovingStreams<Series>,
+    dropped: DropRecorder<Otlp>,
 }
 
 impl Transform for MetricStartTime {
@@ -216,6 +218,7 @@ impl Transform for MetricStartTime {
             fallback_start: *FIRST_CREATED.get_or_init(otlp::now) / NANOS_PER_SECOND * NANOS_PER_SECOND,
             // A backend can store the version as a label. Its new series must not get the old one's total.
             streams: MovingStreams::new(setup, CollectorVersion::Identifying)?,
+            dropped: DropRecorder::new(setup),
         })
     }
 
@@ -250,7 +253,9 @@ impl Transform for MetricStartTime {
         for group in groups {
             let start = uses_metric.then(|| self.start_from_metric(&group).unwrap_or(self.fallback_start));
             adjusted.append(self.streams.lock().rewrite(group, next, |streams, entry| {
-                !self.needs_start_time(entry) || self.adjust(entry, start, streams)
+                let is_kept = !self.needs_start_time(entry) || self.adjust(entry, start, streams);
+                let reason = "the strategy subtract_initial_point, as the first point of its series";
+                keep_or_record(&self.dropped, entry, if is_kept { Ok(()) } else { Err(reason) })
             }));
         }
 

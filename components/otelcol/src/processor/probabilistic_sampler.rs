@@ -1,13 +1,14 @@
 //! `otelcol.processor.probabilistic_sampler`: samples a percentage of spans and log records, with one
 //! decision per trace.
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{Entry, Kind, Level, LogRecord, Otlp, Span, Telemetry, Value};
 use prometheus::IntCounter;
 use syntax::Block;
 
 use super::consistent::{self, NEVER, SamplingState};
+use crate::dropped::publish_entry;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -102,6 +103,9 @@ pub struct Sampler {
     base_threshold: u64,
     /// Counters of dropped and kept items, for traces and for logs.
     counts: [[IntCounter; 2]; 2],
+    dropped: DropRecorder<Otlp>,
+    /// The reason for an item that is dropped because of `sampling_percentage`.
+    percentage_reason: String,
 }
 
 impl Sampler {
@@ -144,12 +148,12 @@ impl Sampler {
         }
     }
 
-    /// Returns whether an item is kept, and updates its sampling state if so.
-    fn should_keep(&self, entry: &mut Entry<'_>) -> bool {
+    /// Updates the sampling state of an item that is kept, or returns the reason for dropping it.
+    fn sample(&self, entry: &mut Entry<'_>) -> Result<(), &str> {
         let kind = entry.kind;
         let priority = if kind == Kind::Traces { priority(&entry.span) } else { None };
         if priority == Some(false) {
-            return false;
+            return Err("its attribute sampling.priority = 0");
         }
         let parsed = sampling_state(entry);
         let mut state = parsed.unwrap_or_default();
@@ -178,8 +182,15 @@ impl Sampler {
             None if self.arguments.fail_closed => NEVER,
             None => 0,
         };
-        let keep = threshold <= randomness.unwrap_or(NEVER - 1);
-        if keep && parsed.is_some() && !was_sampled {
+        if threshold > randomness.unwrap_or(NEVER - 1) {
+            return Err(match overriding {
+                Some(_) => "the percentage in its sampling_priority attribute",
+                None if is_valid => self.percentage_reason.as_str(),
+                None => "fail_closed, because it has no ID to sample by or an invalid sampling state",
+            });
+        }
+
+        if parsed.is_some() && !was_sampled {
             if by_hash {
                 state.randomness = randomness.or((kind == Kind::Traces).then_some(NEVER - 1));
             }
@@ -187,7 +198,7 @@ impl Sampler {
             state.threshold = Some(state.threshold.unwrap_or(0).max(threshold));
             write_sampling_state(entry, state);
         }
-        keep
+        Ok(())
     }
 
     /// Returns the threshold from a log record's `sampling_priority` attribute, if that is a valid
@@ -281,6 +292,8 @@ impl Transform for Sampler {
             mode,
             base_threshold: threshold,
             counts: [count("traces")?, count("logs")?],
+            dropped: DropRecorder::new(setup),
+            percentage_reason: format!("sampling_percentage = {}", arguments.sampling_percentage),
         })
     }
 
@@ -298,7 +311,13 @@ impl Transform for Sampler {
             return next.consume(telemetry);
         }
         let before = telemetry.items();
-        let kept = telemetry.rewrite(Level::Item, &mut |entry| self.should_keep(entry));
+        let kept = telemetry.rewrite(Level::Item, &mut |entry| {
+            let Err(reason) = self.sample(entry) else { return true };
+            publish_entry(&self.dropped, entry, reason);
+            false
+        });
+
+        self.dropped.count(kind, before - kept.items());
         let [dropped, sampled] = &self.counts[usize::from(kind == Kind::Logs)];
         dropped.inc_by((before - kept.items()) as u64);
         sampled.inc_by(kept.items() as u64);

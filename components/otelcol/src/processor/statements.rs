@@ -19,6 +19,10 @@ use crate::exporter::resource_groups::split_by_resource;
 /// record.
 const LOG_INTERVAL_SECS: u64 = 60;
 
+/// The reason that live debugging gives for the items of a unit that is passed to [`reject`].
+pub const PROPAGATED_ERROR: &str =
+    "a failed statement or condition with error_mode = \"propagate\"; see the collector's log";
+
 /// How a failed statement is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum ErrorMode {

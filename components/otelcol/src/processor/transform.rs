@@ -1,13 +1,13 @@
 //! `otelcol.processor.transform`: modifies telemetry with OTTL statements. The `ottl` crate implements the
 //! language.
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{Entry, Kind, Otlp, Telemetry};
 use ottl::{Condition, Context, Scratch, Statement};
 use syntax::Block;
 
-use super::statements::{ErrorMode, StatementFailures, failure_units, reject};
+use super::statements::{ErrorMode, PROPAGATED_ERROR, StatementFailures, failure_units, reject};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -211,6 +211,7 @@ impl StatementGroup {
 /// The `otelcol.processor.transform` component.
 pub struct TransformProcessor {
     groups: [Vec<StatementGroup>; 3],
+    dropped: DropRecorder<Otlp>,
     failures: StatementFailures,
 }
 
@@ -224,6 +225,7 @@ impl Transform for TransformProcessor {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             groups: arguments.groups().map_err(BuildError::new)?,
+            dropped: DropRecorder::new(setup),
             failures: StatementFailures::new(setup)?,
         })
     }
@@ -245,7 +247,10 @@ impl Transform for TransformProcessor {
         for unit in failure_units(telemetry, strictest_mode) {
             match self.transform(groups, unit) {
                 Ok(edited) => output.append(edited),
-                Err(failed) => reject(failed),
+                Err(failed) => {
+                    self.dropped.record(&failed, PROPAGATED_ERROR);
+                    reject(failed);
+                }
             }
         }
 

@@ -11,6 +11,7 @@ use syntax::{Block, Stability};
 
 use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup};
+use crate::drop_recorder::DropRecorder;
 use crate::drop_trace;
 use crate::fanout::Fanout;
 use crate::receiver::Receiver;
@@ -66,6 +67,7 @@ pub struct BridgeComponent<B: Bridge> {
 struct Stage<B: Bridge> {
     bridge: B,
     next: Fanout<B::To>,
+    dropped: DropRecorder<B::From>,
     id: Box<str>,
     /// Whether the warning about unsupported input has been logged.
     warned: AtomicBool,
@@ -75,7 +77,7 @@ impl<B: Bridge> Stage<B> {
     fn new(arguments: &B::Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let next = Fanout::new(B::outputs(arguments), setup).map_err(BuildError::new)?;
         let (bridge, id) = (B::new(arguments, setup)?, setup.id().into());
-        Ok(Self { bridge, next, id, warned: AtomicBool::new(false) })
+        Ok(Self { bridge, next, dropped: DropRecorder::new(setup), id, warned: AtomicBool::new(false) })
     }
 }
 
@@ -139,6 +141,7 @@ impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
             let (component_id, items) = (&*stage.id, B::From::ITEMS);
             tracing::warn!(component_id, items, component = B::NAME, "dropping data of an unsupported kind");
         }
+        stage.dropped.record(&data, "the component, which does not support this signal");
         B::From::acknowledge(data);
     }
 

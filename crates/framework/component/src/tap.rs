@@ -76,6 +76,18 @@ pub enum OutcomeFilter {
     Dropped,
 }
 
+/// The outcomes that the events of a publisher can have. Events use up only the budget of the viewers that
+/// could match them, so that a busy component's other items do not crowd out the dropped ones.
+#[derive(Clone, Copy)]
+pub(crate) enum Outcomes {
+    /// The events have only an input or only an output.
+    Unknown,
+    /// All items were dropped.
+    Dropped,
+    /// The items are traced.
+    Any,
+}
+
 impl TapFilter {
     fn matches(&self, event: &TapEvent) -> bool {
         let mut items = event.input.iter().chain(event.output.iter().flatten());
@@ -103,6 +115,8 @@ struct Inner {
     sample_offset: AtomicUsize,
     /// The number of forwarded items, by kind.
     sent: Mutex<Vec<(&'static str, Arc<AtomicU64>)>>,
+    /// The number of items that were recorded as dropped, by kind.
+    dropped: Mutex<Vec<(&'static str, Arc<AtomicU64>)>>,
     /// The outcomes of the component's output, by kind.
     trackers: Mutex<Vec<(&'static str, Arc<OutputTracker>)>>,
 }
@@ -118,6 +132,17 @@ struct Viewer {
 }
 
 impl Viewer {
+    fn can_match(&self, outcomes: Outcomes) -> bool {
+        let can_match = match (self.filter.outcome, outcomes) {
+            (OutcomeFilter::All, _) | (_, Outcomes::Any) => true,
+            (filter, Outcomes::Dropped) => filter == OutcomeFilter::Dropped,
+            (_, Outcomes::Unknown) => false,
+        };
+
+        // A disconnected viewer is only removed when an item is published.
+        can_match || self.sender.is_closed()
+    }
+
     fn has_budget(&mut self) -> bool {
         if self.window_start.elapsed() >= SECOND {
             (self.window_start, self.scanned, self.traced, self.published) = (Instant::now(), 0, 0, 0);
@@ -188,6 +213,20 @@ impl Tap {
         entry_for_kind(&mut self.0.sent.lock(), kind)
     }
 
+    /// Returns the number of items that a [`DropRecorder`](crate::DropRecorder) has counted since the
+    /// component was built, by kind. Kinds with a count of zero are omitted.
+    #[must_use]
+    pub fn dropped(&self) -> Vec<(&'static str, u64)> {
+        let dropped = self.0.dropped.lock();
+        let counts = dropped.iter().map(|(kind, counter)| (*kind, counter.load(Ordering::Relaxed)));
+        counts.filter(|(_, count)| *count > 0).collect()
+    }
+
+    /// Returns the counter of dropped items of a kind. The counter survives argument updates.
+    pub(crate) fn drop_counter(&self, kind: &'static str) -> Arc<AtomicU64> {
+        entry_for_kind(&mut self.0.dropped.lock(), kind)
+    }
+
     /// Returns the outcomes of each kind of output since the previous call. The list is empty for a component
     /// that cannot forward data.
     #[must_use]
@@ -202,19 +241,32 @@ impl Tap {
 
     /// Publishes data that the component produced itself.
     pub fn publish_output<S: Signal>(&self, data: &S::Data<'_>) {
-        self.sample::<S>(data, |item| TapEvent { output: Some(vec![item]), ..TapEvent::default() });
+        let event = |item| TapEvent { output: Some(vec![item]), ..TapEvent::default() };
+        self.sample_for::<S>(Outcomes::Unknown, data, event);
     }
 
     /// Publishes the input of a component that forwards nothing or whose output cannot be traced.
     pub fn publish_input<S: Signal>(&self, data: &S::Data<'_>) {
-        self.sample::<S>(data, |item| TapEvent { input: Some(item), ..TapEvent::default() });
+        let event = |item| TapEvent { input: Some(item), ..TapEvent::default() };
+        self.sample_for::<S>(Outcomes::Unknown, data, event);
     }
 
     /// Publishes a sample of the items, using `trace` to determine the outcome of each.
     pub fn sample<S: Signal>(&self, data: &S::Data<'_>, trace: impl Fn(Item) -> TapEvent) {
-        if !self.has_viewers() || !self.has_budget() {
+        self.sample_for::<S>(Outcomes::Any, data, trace);
+    }
+
+    /// Like [`Tap::sample`], for a `trace` that yields only these outcomes.
+    pub(crate) fn sample_for<S: Signal>(
+        &self,
+        outcomes: Outcomes,
+        data: &S::Data<'_>,
+        trace: impl Fn(Item) -> TapEvent,
+    ) {
+        if !self.has_budget(outcomes) {
             return;
         }
+
         // A target's series always arrive in the same order, so rotate the offset to sample different ones.
         // Log lines keep their order.
         let has_order = S::split_around(data, 0).is_some();
@@ -226,33 +278,40 @@ impl Tap {
         let first = sample_offset % S::count(data).max(1);
         let items = S::items(data).skip(first).chain(S::items(data).take(first));
         for (index, item) in items.enumerate() {
-            if index % BUDGET_CHECK_INTERVAL == BUDGET_CHECK_INTERVAL - 1 && !self.has_budget() {
+            if index % BUDGET_CHECK_INTERVAL == BUDGET_CHECK_INTERVAL - 1 && !self.has_budget(outcomes) {
                 break;
             }
-            if self.matches_item(&item) {
-                self.publish(&trace(item.to_item()));
+            if self.matches_item(outcomes, &item) {
+                self.publish(outcomes, &trace(item.to_item()));
             }
         }
     }
 
     /// Whether any viewer's filter matches the item.
-    pub(crate) fn matches_item(&self, item: &ItemRef<'_>) -> bool {
+    pub(crate) fn matches_item(&self, outcomes: Outcomes, item: &ItemRef<'_>) -> bool {
         // Do not short-circuit: each call also counts against that viewer's budget.
         let mut viewers = self.0.viewers.lock();
-        let matches = viewers.iter_mut().map(|viewer| viewer.matches_item(item));
+        let matches =
+            viewers.iter_mut().map(|viewer| viewer.can_match(outcomes) && viewer.matches_item(item));
         matches.fold(false, BitOr::bitor)
     }
 
     /// Whether any viewer has budget left in this second. If none has, the data need not be inspected.
-    pub(crate) fn has_budget(&self) -> bool {
-        self.0.viewers.lock().iter_mut().any(Viewer::has_budget)
+    pub(crate) fn has_budget(&self, outcomes: Outcomes) -> bool {
+        self.has_viewers()
+            && self
+                .0
+                .viewers
+                .lock()
+                .iter_mut()
+                .any(|viewer| viewer.can_match(outcomes) && viewer.has_budget())
     }
 
     /// Sends an item to the viewers whose filters match it.
-    pub(crate) fn publish(&self, event: &TapEvent) {
+    pub(crate) fn publish(&self, outcomes: Outcomes, event: &TapEvent) {
         let mut viewers = self.0.viewers.lock();
         viewers.retain_mut(|viewer| {
-            viewer.traced += 1;
+            viewer.traced += u32::from(viewer.can_match(outcomes));
             if viewer.published < MAX_PUBLISHED_PER_SECOND && viewer.filter.matches(event) {
                 viewer.published += 1;
                 // A slow viewer misses items.

@@ -6,7 +6,7 @@ use model::flow::{Consume, QueueControl, Signal};
 use model::{Item, LabelsBuilder};
 
 use crate::fanout::Fanout;
-use crate::tap::{Tap, TapEvent};
+use crate::tap::{Outcomes, Tap, TapEvent};
 use crate::transform::Transform;
 
 /// The data type of a transform's signal.
@@ -41,8 +41,9 @@ fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::
         }
     };
     let mut rest = data;
-    while tap.has_budget() {
-        let matching = T::Signal::items(&rest).enumerate().find(|(_, item)| tap.matches_item(item));
+    while tap.has_budget(Outcomes::Any) {
+        let matching =
+            T::Signal::items(&rest).enumerate().find(|(_, item)| tap.matches_item(Outcomes::Any, item));
         let Some((index, input)) = matching.map(|(index, item)| (index, item.to_item())) else { break };
         let Some([before, single, after]) = T::Signal::split_around(&rest, index) else { break };
         apply_non_empty(before, &untapped);
@@ -52,13 +53,13 @@ fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::
         let output = std::mem::take(&mut *recorded.lock());
         if was_buffering || transform.has_buffered_data() {
             // The item may have been buffered, and the output may belong to earlier items.
-            tap.publish(&TapEvent { input: Some(input), ..TapEvent::default() });
+            tap.publish(Outcomes::Any, &TapEvent { input: Some(input), ..TapEvent::default() });
             for item in output {
-                tap.publish(&TapEvent { output: Some(vec![item]), ..TapEvent::default() });
+                tap.publish(Outcomes::Any, &TapEvent { output: Some(vec![item]), ..TapEvent::default() });
             }
         } else {
             let dropped_by = dropped_by.filter(|_| output.is_empty());
-            tap.publish(&TapEvent { input: Some(input), output: Some(output), dropped_by });
+            tap.publish(Outcomes::Any, &TapEvent { input: Some(input), output: Some(output), dropped_by });
         }
         rest = after;
     }

@@ -1,6 +1,7 @@
 //! `otelcol.exporter.prometheus`: converts OTLP data points to Prometheus samples, following the
 //! specification (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>).
 
+mod dropped;
 mod histogram;
 mod labels;
 mod order;
@@ -12,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use chunk_cache::PushCache;
-use component::{Bridge, BuildError, Fanout, HealthCell, MetricsReceiver, Setup};
+use component::{Bridge, BuildError, DropRecorder, Fanout, HealthCell, MetricsReceiver, Setup};
 use hashbrown::HashMap;
 use model::flow::{Consume as _, Samples, Signal as _};
 use model::stale::STALE_NAN;
@@ -80,6 +81,7 @@ pub struct Prometheus {
     /// When `target_info` was last emitted, by resource hash.
     target_info_sent: Mutex<HashMap<u64, Instant>>,
     dropped: IntCounter,
+    recorder: DropRecorder<Otlp>,
     health: HealthCell,
     /// The value of `dropped` at the previous tick.
     last_dropped: AtomicU64,
@@ -106,6 +108,7 @@ impl Bridge for Prometheus {
             out_of_order: out_of_order.map_err(BuildError::new)?,
             target_info_sent: Mutex::default(),
             dropped,
+            recorder: DropRecorder::new(setup),
             health: setup.health().clone(),
             last_dropped: AtomicU64::new(0),
         })
@@ -124,6 +127,10 @@ impl Bridge for Prometheus {
     }
 
     fn convert(&self, telemetry: Telemetry, next: &Fanout<Samples>) {
+        if self.recorder.is_observed() {
+            dropped::publish_unsupported(&self.recorder, &telemetry, &self.arguments);
+        }
+
         for group in telemetry.resources() {
             if let Some(batch) = self.batch(&group) {
                 next.consume(batch);
@@ -155,11 +162,12 @@ impl Prometheus {
         group.scopes().for_each(|scope| rows.scope(&scope));
         if rows.dropped > 0 {
             self.dropped.inc_by(rows.dropped);
+            self.recorder.count(Kind::Metrics, rows.dropped as usize);
             self.health.degraded(UNSUPPORTED);
         }
 
         let Rows { mut rows, keys, .. } = rows;
-        self.out_of_order.inc_by(self.latest.drop_out_of_order(&mut rows) as u64);
+        self.drop_out_of_order(group, &mut rows);
         let timestamp = rows.last()?.time;
 
         let order = series::sorted_order(&rows, &keys);
@@ -173,6 +181,19 @@ impl Prometheus {
             batch.timestamps = Some(sorted().map(|row| row.time).collect());
         }
         Some(batch.with_details(take_details(&mut rows, &order)))
+    }
+
+    fn drop_out_of_order(&self, group: &ResourceGroup<'_>, rows: &mut Vec<Row<'_>>) {
+        let mut last_point = None;
+        let samples = self.latest.drop_out_of_order(rows, |row| {
+            // A histogram or summary has several consecutive rows, but is one dropped item.
+            if last_point.replace(row.point_key) != Some(row.point_key) {
+                self.recorder.count(Kind::Metrics, 1);
+                dropped::publish_out_of_order(&self.recorder, group, row);
+            }
+        });
+
+        self.out_of_order.inc_by(samples as u64);
     }
 
     fn is_target_info_due(&self, resource: u64) -> bool {

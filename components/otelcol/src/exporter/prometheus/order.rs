@@ -17,8 +17,8 @@ const SERIES_BYTES: usize = 64;
 pub(super) struct LatestTimestamps(Mutex<HashMap<u64, (i64, Instant)>>);
 
 impl LatestTimestamps {
-    /// Removes the out-of-order rows and returns their number.
-    pub fn drop_out_of_order(&self, rows: &mut Vec<Row<'_>>) -> usize {
+    /// Removes the out-of-order rows, calls `on_drop` with each, and returns their number.
+    pub fn drop_out_of_order(&self, rows: &mut Vec<Row<'_>>, mut on_drop: impl FnMut(&Row<'_>)) -> usize {
         let (before, now) = (rows.len(), Instant::now());
         let budget = memory::budget();
         let max_series =
@@ -28,6 +28,7 @@ impl LatestTimestamps {
             if let Some(latest) = series.get_mut(&row.identity) {
                 // A dropped row does not refresh the entry, so a timestamp in the far future expires.
                 if row.time < latest.0 {
+                    on_drop(row);
                     return false;
                 }
                 *latest = (row.time, now);

@@ -8,11 +8,12 @@ mod policy;
 
 use std::borrow::Cow;
 use std::cmp::Reverse;
+use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
+use component::{BuildError, DropRecorder, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::hash_map::EntryRef;
 use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
 use otlp::{Kind, Otlp, RequestWriter, Resource, Span, Telemetry};
@@ -51,6 +52,7 @@ pub struct TailSampling {
     max_decisions: usize,
     decisions_charge: Mutex<StateCharge>,
     metrics: Metrics,
+    dropped: DropRecorder<Otlp>,
     component_id: Box<str>,
     /// Warns once that an exporter's durability guarantee does not cover the spans buffered here.
     durability_warning: Once,
@@ -76,6 +78,32 @@ struct Fragment<'a> {
     has_root: bool,
     /// Appends the spans with their resource and scope to an export request.
     encode: &'a dyn Fn(&mut Vec<u8>),
+}
+
+/// Why spans are dropped.
+enum DropReason<'a> {
+    /// The `drop` policy with this name matched.
+    Policy(&'a str),
+    /// None of these policies matched.
+    NoMatch(&'a [(String, CompiledPolicy)]),
+    EarlierDecision,
+    TooLarge,
+    Shutdown,
+}
+
+impl fmt::Display for DropReason<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Policy(name) => write!(f, "the policy {name:?}"),
+            Self::NoMatch(policies) => {
+                let names: Vec<String> = policies.iter().map(|(name, _)| format!("{name:?}")).collect();
+                write!(f, "the policies, none of which sampled the trace: {}", names.join(", "))
+            }
+            Self::EarlierDecision => f.write_str("the earlier decision to drop its trace"),
+            Self::TooLarge => f.write_str("maximum_trace_size_bytes"),
+            Self::Shutdown => f.write_str("drop_pending_traces_on_shutdown"),
+        }
+    }
 }
 
 struct Metrics {
@@ -138,6 +166,7 @@ impl Transform for TailSampling {
             tenant_keys: Arc::default(),
             limit: StateLimit::new(setup, "traces", 4)?,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
+            dropped: DropRecorder::new(setup),
             component_id: setup.id().into(),
             durability_warning: Once::new(),
         })
@@ -236,7 +265,7 @@ impl TailSampling {
                             (fragment.encode)(&mut late);
                             late_spans += fragment.spans;
                         }
-                        Some(false) => {}
+                        Some(false) => self.drop_late(tenant, &fragment),
                     }
 
                     // The input can exceed the limit many times over between two ticks.
@@ -249,6 +278,19 @@ impl TailSampling {
 
         self.metrics.buffered.set(state.buffered.len() as i64);
         Telemetry::from_part(Kind::Traces, tenant.part(late, late_spans))
+    }
+
+    /// Records the spans of a trace that was already dropped.
+    fn drop_late(&self, tenant: &Tenant, fragment: &Fragment<'_>) {
+        self.dropped.count(Kind::Traces, fragment.spans);
+
+        if self.dropped.is_observed() {
+            let mut request = Vec::new();
+            (fragment.encode)(&mut request);
+
+            let spans = Telemetry::from_part(Kind::Traces, tenant.part(request, fragment.spans));
+            self.dropped.publish(&spans, DropReason::EarlierDecision);
+        }
     }
 
     fn add(&self, state: &mut State, tenant: &Tenant, fragment: &Fragment<'_>, arrival: Arrival) {
@@ -275,7 +317,9 @@ impl TailSampling {
 
         let max_bytes = self.arguments.maximum_trace_size_bytes;
         if max_bytes > 0 && trace.bytes > max_bytes {
-            state.remove(id);
+            if let Some((_, trace)) = state.remove(id) {
+                self.dropped.record(&trace.into_telemetry(), DropReason::TooLarge);
+            }
             self.record_decision(state, id.into(), false);
         } else if fragment.has_root {
             state.rooted.push_back((id.into(), Instant::now()));
@@ -291,11 +335,17 @@ impl TailSampling {
             let trace = buffered_trace.into_telemetry();
             // Spans that arrived while their trace was being decided follow that earlier decision.
             let previous = self.state.lock().decision(&id);
-            let keep = previous.unwrap_or_else(|| !is_dropped && self.should_sample(&trace));
+            let outcome = match previous {
+                Some(true) => Ok(()),
+                Some(false) => Err(DropReason::EarlierDecision),
+                None if is_dropped => Err(DropReason::Shutdown),
+                None => self.evaluate(&trace),
+            };
 
-            self.record_decision(&mut self.state.lock(), id, keep);
-            if keep {
-                kept.append(trace);
+            self.record_decision(&mut self.state.lock(), id, outcome.is_ok());
+            match outcome {
+                Ok(()) => kept.append(trace),
+                Err(reason) => self.dropped.record(&trace, reason),
             }
         }
 
@@ -370,11 +420,11 @@ impl TailSampling {
         due
     }
 
-    /// Evaluates the policies and returns whether to keep the trace (`makeDecision` in
+    /// Evaluates the policies. An error is the reason for dropping the trace (`makeDecision` in
     /// `tailsamplingprocessor/processor.go`).
-    fn should_sample(&self, trace: &Telemetry) -> bool {
+    fn evaluate(&self, trace: &Telemetry) -> Result<(), DropReason<'_>> {
         let view = Trace { telemetry: trace, spans: trace.items(), bytes: trace.len() };
-        let mut strongest = Decision::NoMatch;
+        let mut is_sampled = false;
         for (name, policy) in &self.policies {
             let decision = policy.evaluate(&view, &self.failures);
             let (sampled, outcome) = match decision {
@@ -383,14 +433,17 @@ impl TailSampling {
                 Decision::Failed | Decision::NoMatch => ("false", "not_sampled"),
             };
             self.metrics.policies.with_label_values(&[&**name, sampled, outcome]).inc();
-            strongest = strongest.max(decision);
-            if decision == Decision::Drop
-                || decision == Decision::Keep && self.arguments.sample_on_first_match
-            {
+
+            if decision == Decision::Drop {
+                return Err(DropReason::Policy(name));
+            }
+            is_sampled |= decision == Decision::Keep;
+            if is_sampled && self.arguments.sample_on_first_match {
                 break;
             }
         }
-        strongest == Decision::Keep
+
+        if is_sampled { Ok(()) } else { Err(DropReason::NoMatch(&self.policies)) }
     }
 }
 

@@ -30,11 +30,8 @@ pub(super) fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
         (paragraph("This component does not support live debugging: no data passes through it."), vec![])
     } else if watch::is_enabled(api, &request.host) {
         let stream = Part::Stream { rows: MAX_ROWS };
-        let mut form = filter(request);
-        if component.name.starts_with("otelcol.") {
-            // These components report received and sent data separately, not the outcome of each item.
-            form.fields.retain(|field| field.name != "show");
-        }
+        // These components report received and sent items separately, so changes are unknown.
+        let form = filter(request, !component.name.starts_with("otelcol."));
         (
             paragraph("Shows up to 20 items per second, and up to 20 dropped ones, newest first."),
             vec![Part::Form(form), stream],
@@ -81,9 +78,10 @@ fn component_list(api: &Api) -> Page {
     Page { title: "Live debugging".to_owned(), parts: vec![summary, Part::Table(table)] }
 }
 
-fn filter(request: &PageRequest) -> Form {
+fn filter(request: &PageRequest, reports_changes: bool) -> Form {
     let choices = [("", "all items"), ("changed", "changed items"), ("dropped", "dropped items")];
-    let choices = choices.map(|(value, text)| (value.to_owned(), text.to_owned())).into();
+    let choices = choices.into_iter().filter(|(value, _)| reports_changes || *value != "changed");
+    let choices = choices.map(|(value, text)| (value.to_owned(), text.to_owned())).collect();
     let value = |name| request.get(name).to_owned();
     let search_box = Control::Search("text, or a label like job=cart");
     Form {
