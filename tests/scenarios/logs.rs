@@ -70,3 +70,44 @@ async fn lines_survive_receiver_outage_and_restart() {
     let all = received_lines();
     assert_eq!((all.len(), all.iter().collect::<BTreeSet<_>>().len()), (100, 100), "each line arrives once");
 }
+
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread")]
+async fn log_sources_are_listed_with_failures_first() {
+    let dir = tempfile::tempdir().unwrap();
+    let logs = dir.path().join("logs");
+    std::fs::create_dir_all(logs.join("directory")).unwrap();
+    // The last line is incomplete, so its four bytes stay unread.
+    std::fs::write(logs.join("app.log"), "line\nrest").unwrap();
+
+    let target = |name: &str| format!("{{__path__ = {:?}, job = \"shop\"}}", logs.join(name));
+    let targets = ["app.log", "absent.log", "directory"].map(target).join(", ");
+    let configuration = format!(
+        "loki.source.file \"app\" {{\ntargets = [{targets}]\nforward_to = [loki.echo.log.receiver]\n}}\n\
+         loki.echo \"log\" {{ }}\n"
+    );
+    let (_node, api) = start(dir.path(), "node", &configuration);
+
+    let url = format!("http://{api}/api/v1/cluster/log-sources");
+    let list = async |query: &str| {
+        let body = get(&format!("{url}?{query}")).await.1;
+        serde_json::from_str::<serde_json::Value>(&body).unwrap_or_default()["data"].clone()
+    };
+    wait_until("the complete line is read", TIMEOUT, || async {
+        let listing = list("").await;
+        listing["sources"][2]["lastReadMs"].is_i64() && listing["sources"][2]["unreadBytes"] == 4
+    })
+    .await;
+
+    let all = list("").await;
+    let states = [0, 1, 2].map(|index| all["sources"][index]["state"].as_str().unwrap());
+    assert_eq!(states, ["failed", "missing", "reading"], "{all}");
+    assert_eq!(all["sources"][0]["error"], "the path is a directory");
+    assert_eq!(all["sources"][2]["labels"], "{job=\"shop\"}");
+
+    assert_eq!(list("q=absent.log").await["total"], 1);
+    assert_eq!(list("offset=1&limit=1").await["sources"], serde_json::json!([all["sources"][1]]));
+
+    let page = get(&format!("http://{api}/logs")).await.1;
+    assert!(page.contains("1 of 3 log sources failed") && page.contains("app.log"), "{page}");
+}

@@ -65,6 +65,13 @@ pub struct FileState<'a> {
     pub labels: &'a Labels,
     /// The read offset, or `None` if the file is not being read.
     pub offset: Option<u64>,
+    /// The bytes that remain to be read, including those of rotated files. `None` for an archive, and if the
+    /// file is not being read.
+    pub unread_bytes: Option<u64>,
+    /// When content was last read, in milliseconds since the epoch, or 0 if none was since the start.
+    pub last_read_ms: i64,
+    /// Whether the path does not exist.
+    pub is_missing: bool,
     /// The reason why the file is not being read.
     pub error: Option<&'a ReadProblem>,
     /// A problem with the file's encoding or line endings.
@@ -421,6 +428,9 @@ impl TailedFiles {
             path: &follower.path,
             labels: &follower.target_labels.labels,
             offset: follower.readers.back().map(|reader| reader.offset),
+            unread_bytes: follower.unread_bytes(),
+            last_read_ms: follower.last_read / 1_000_000,
+            is_missing: follower.is_missing,
             error: follower.problem.as_deref(),
             text_problem: follower.text_problem,
         })

@@ -56,6 +56,10 @@ pub(crate) struct Follower {
     interrupted_polls: u8,
     /// When the file was last seen to grow.
     last_growth: Instant,
+    /// When content was last read, in nanoseconds since the epoch, or 0 if none was.
+    pub last_read: i64,
+    /// Whether the path did not exist at the last poll.
+    pub is_missing: bool,
     pub next_poll: Instant,
     /// Whether unread data remains because of the time limit or backpressure.
     pub has_more: bool,
@@ -77,6 +81,8 @@ impl Follower {
             deferred_since: None,
             interrupted_polls: 0,
             last_growth: now,
+            last_read: 0,
+            is_missing: false,
             next_poll: now,
             has_more: false,
             is_targeted: true,
@@ -109,8 +115,15 @@ impl Follower {
         self.skipped.as_ref().map(|skipped| skipped.inode)
     }
 
+    /// Returns the unread size of the open files at their last poll. It is unknown for an archive.
+    pub fn unread_bytes(&self) -> Option<u64> {
+        let plain = self.readers.iter().filter(|reader| matches!(reader.content, FileContent::Plain(_)));
+        plain.map(|reader| reader.last_stat.0.saturating_sub(reader.offset)).reduce(u64::saturating_add)
+    }
+
     /// Polls the path.
     pub fn poll(&mut self, index: &mut PositionIndex, options: &Options, now: Instant) {
+        self.is_missing = false;
         let result = match platform::fs::stat(&*self.path) {
             Ok(metadata) if metadata.is_file() => match self.check_file(&metadata, index, options, now) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
@@ -129,6 +142,7 @@ impl Follower {
                 }))
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                self.is_missing = true;
                 self.mark_rotated(now);
                 Ok(())
             }
@@ -581,6 +595,7 @@ impl Follower {
             newest = reader.mark.newest_time;
             self.text_problem = reader.text_problem;
             if reader.offset > previous_offset {
+                self.last_read = round.now;
                 self.last_growth = now;
             }
             self.has_more = !reader.at_end;

@@ -69,18 +69,24 @@ struct Tailer {
 /// The component's debug information.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
+    /// Always present, which distinguishes an empty list from a missing reply.
+    #[syntax(required)]
+    target_count: u64,
     /// The status of a file.
     #[syntax(block)]
     targets_info: Vec<TargetInfo>,
 }
 
-/// The status of a file.
+/// The status of a file. The list of log sources reads these attributes by name.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct TargetInfo {
     path: String,
     labels: String,
     is_running: bool,
+    is_missing: bool,
     read_offset: u64,
+    unread_bytes: Option<u64>,
+    last_read_ms: i64,
     error: String,
 }
 
@@ -321,12 +327,15 @@ impl Tailer {
             path: file.path.to_owned(),
             labels: file.labels.to_string(),
             is_running: file.offset.is_some(),
+            is_missing: file.is_missing,
             read_offset: file.offset.unwrap_or_default(),
+            unread_bytes: file.unread_bytes,
+            last_read_ms: file.last_read_ms,
             error: file.error.map(|read_problem| read_problem.message.clone()).unwrap_or_default(),
         };
         let mut targets_info: Vec<_> = self.files.states().map(debug_info).collect();
         targets_info.sort_by(|a, b| a.path.cmp(&b.path));
-        DebugInfo { targets_info }
+        DebugInfo { target_count: targets_info.len() as u64, targets_info }
     }
 
     /// Waits until the forwarded lines are durable, so that they are not read again.

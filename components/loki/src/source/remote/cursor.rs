@@ -27,6 +27,12 @@ impl Cursor {
         if self.second == 0 { 0 } else { self.second.saturating_sub(1) }
     }
 
+    /// The second of the newest line, if the cursor follows a line.
+    #[must_use]
+    pub fn newest_second(&self) -> Option<i64> {
+        (self.line_counts[1] > 0).then_some(self.second)
+    }
+
     /// Whether a cursor after a line of the time `newest` requests a line of the time `earlier` again.
     #[must_use]
     pub fn rereads(newest: i64, earlier: i64) -> bool {

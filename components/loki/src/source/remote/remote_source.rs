@@ -98,12 +98,15 @@ async fn next_report(peer_positions: Option<&mut PeerPositions>) -> ReportedPosi
 /// The component's debug information.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct DebugInfo {
+    /// Always present, which distinguishes an empty list from a missing reply.
+    #[syntax(required)]
+    target_count: u64,
     /// The status of a log.
     #[syntax(block)]
     targets_info: Vec<TargetInfo>,
 }
 
-/// The status of a log.
+/// The status of a log. The list of log sources reads these attributes by name.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 struct TargetInfo {
     id: String,
@@ -111,6 +114,8 @@ struct TargetInfo {
     is_running: bool,
     last_error: String,
     read_offset: String,
+    /// The timestamp of the newest line that was read, in whole seconds, or 0 if it is unknown.
+    last_read_ms: i64,
 }
 
 impl<R: Remote> Component for RemoteSource<R> {
@@ -417,10 +422,11 @@ impl<R: Remote> RemoteSource<R> {
             is_running: !running.is_finished(),
             last_error: running.error.lock().message.clone(),
             read_offset: running.ledger.acknowledged().since().to_string(),
+            last_read_ms: running.ledger.end().newest_second().unwrap_or_default().saturating_mul(1000),
         };
         let mut targets_info: Vec<TargetInfo> = self.running.iter().map(info).collect();
         targets_info.sort_by(|a, b| a.id.cmp(&b.id));
-        DebugInfo { targets_info }
+        DebugInfo { target_count: targets_info.len() as u64, targets_info }
     }
 
     /// Stops all followers, and waits until the forwarded lines are durable.

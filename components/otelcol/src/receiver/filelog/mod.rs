@@ -3,6 +3,7 @@
 mod arguments;
 mod records;
 mod search;
+mod status;
 #[cfg(test)]
 mod tests;
 
@@ -148,7 +149,7 @@ impl Component for FileLog {
                             }
                             break;
                         }
-                        Event::Debug(_) => {}
+                        Event::Debug(reply) => reply.send(&status::DebugInfo::new(&receiver.files)),
                         Event::Stop(_) => {
                             receiver.stop().await;
                             return Ok(());
@@ -281,9 +282,7 @@ impl FileLog {
         for file in self.files.states() {
             count += i64::from(file.offset.is_some());
             if let Some(problem) = file.error {
-                // The `tail` crate names the arguments of `loki.source.file`.
-                let cause = problem.message.replace("`decompression`", "`compression`");
-                let message = format!("{}: {}", file.path, cause.replace("__path_exclude__", "exclude"));
+                let message = format!("{}: {}", file.path, status::describe(problem));
                 let error = problem.kind.error(message);
                 if problem.needs_action { faults.push(error) } else { warnings.push(error) }
             }

@@ -1,0 +1,393 @@
+//! `/api/v1/cluster/log-sources`: the files, containers and other logs that the nodes read. The list is built
+//! from the debug information of the components for each request.
+
+use std::cmp::{Ordering, Reverse};
+
+use axum::Json;
+use axum::extract::{RawQuery, State};
+use axum::response::{IntoResponse, Response};
+use cluster::Cluster;
+use futures_util::future::join_all;
+use runtime::ComponentInfo;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use syntax::{FromValue, Statement};
+
+use crate::api::peer_query;
+use crate::{Api, bad_request, respond_on_data_runtime, success};
+
+/// The kind of the peer request.
+const REQUEST_KIND: &str = "log_sources";
+/// The number of sources in a response without `limit`.
+const DEFAULT_LIMIT: usize = 100;
+/// The number of sources that paging can reach, which keeps a node's response at a few megabytes. Further
+/// sources require a filter.
+pub(crate) const MAX_LISTED: usize = 5_000;
+/// The components that list their logs in `targets_info` blocks.
+const COMPONENTS: [&str; 8] = [
+    "loki.source.cloudflare",
+    "loki.source.docker",
+    "loki.source.file",
+    "loki.source.journal",
+    "loki.source.kubernetes",
+    "loki.source.kubernetes_events",
+    "loki.source.podlogs",
+    "otelcol.receiver.filelog",
+];
+
+/// The state of a log source, in the order of the list.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum LogSourceState {
+    /// Reading fails.
+    Failed,
+    /// The file does not exist.
+    Missing,
+    /// The log is open.
+    Reading,
+    /// The log has ended or is skipped, such as a terminated container or a finished archive.
+    Inactive,
+}
+
+impl LogSourceState {
+    /// All states.
+    pub const ALL: [Self; 4] = [Self::Failed, Self::Missing, Self::Reading, Self::Inactive];
+
+    /// Returns the name in queries and responses.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Missing => "missing",
+            Self::Reading => "reading",
+            Self::Inactive => "inactive",
+        }
+    }
+
+    /// Returns the state with this name.
+    pub fn from_name(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|state| state.name() == name)
+    }
+}
+
+/// A log that a component reads.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct LogSource {
+    pub node: String,
+    pub component: String,
+    /// The path of a file, or the ID of another log, such as `namespace/pod:container:uid`.
+    pub name: String,
+    /// The labels of its lines, such as `{job="app"}`. Empty for OpenTelemetry components.
+    pub labels: String,
+    pub state: LogSourceState,
+    /// Empty unless the state is [`LogSourceState::Failed`].
+    pub error: String,
+    /// Known only for open files that are not compressed.
+    pub unread_bytes: Option<u64>,
+    /// When a file was last read, or the timestamp of the newest line that was read from another log.
+    pub last_read_ms: Option<i64>,
+}
+
+impl LogSource {
+    /// Reads a `targets_info` block, which omits the attributes that have their default value.
+    fn from_block(node: &str, component: &str, block: &[Statement]) -> Self {
+        // Files and remote logs use different names, as in Alloy.
+        let text = |names: [&str; 2]| {
+            names.into_iter().find_map(|name| attribute::<String>(block, name)).unwrap_or_default()
+        };
+        let is_set = |name: &str| attribute::<bool>(block, name).unwrap_or_default();
+
+        let error = text(["error", "last_error"]);
+        let state = if !error.is_empty() {
+            LogSourceState::Failed
+        } else if is_set("is_missing") {
+            LogSourceState::Missing
+        } else if is_set("is_running") {
+            LogSourceState::Reading
+        } else {
+            LogSourceState::Inactive
+        };
+
+        Self {
+            node: node.to_owned(),
+            component: component.to_owned(),
+            name: text(["path", "id"]),
+            labels: attribute(block, "labels").unwrap_or_default(),
+            state,
+            error,
+            unread_bytes: attribute(block, "unread_bytes"),
+            last_read_ms: attribute(block, "last_read_ms"),
+        }
+    }
+
+    /// Orders failing sources first, and then those with the most unread bytes.
+    fn compare(&self, other: &Self) -> Ordering {
+        let urgency = |source: &Self| (source.state, Reverse(source.unread_bytes.unwrap_or_default()));
+
+        urgency(self).cmp(&urgency(other)).then_with(|| self.identity().cmp(&other.identity()))
+    }
+
+    fn identity(&self) -> [&String; 4] {
+        [&self.name, &self.component, &self.node, &self.labels]
+    }
+}
+
+fn attribute<T: FromValue>(body: &[Statement], wanted: &str) -> Option<T> {
+    body.iter().find_map(|statement| match statement {
+        Statement::Attribute { name, value } if name == wanted => T::from_value(value).ok(),
+        _ => None,
+    })
+}
+
+/// Selects log sources. It is also the peer request. Empty fields select all.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(crate) struct LogSourceFilter {
+    /// Words that must all occur in the name, the labels or the error, ignoring case.
+    pub q: String,
+    /// The ID of a component.
+    pub component: String,
+    /// The name of a node.
+    pub node: String,
+    pub state: Option<LogSourceState>,
+    /// The number of sources to list, up to [`MAX_LISTED`]. The totals include all matches.
+    pub rows: usize,
+}
+
+impl LogSourceFilter {
+    fn matches(&self, source: &LogSource) -> bool {
+        let has_words = || {
+            let text = format!("{} {} {}", source.name, source.labels, source.error).to_lowercase();
+            self.q.to_lowercase().split_whitespace().all(|word| text.contains(word))
+        };
+
+        self.state.is_none_or(|state| state == source.state) && (self.q.is_empty() || has_words())
+    }
+}
+
+/// The sources that match a filter. It is also the peer response.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct LogSourceListing {
+    /// The number of matches.
+    pub total: usize,
+    /// The number of matches that have failed.
+    pub failed: usize,
+    /// The unread bytes of all matches.
+    pub unread_bytes: u64,
+    /// The first matches.
+    pub sources: Vec<LogSource>,
+    /// The components and nodes that did not respond, and whose sources are therefore missing.
+    pub warnings: Vec<String>,
+}
+
+impl LogSourceListing {
+    fn add(&mut self, source: LogSource) {
+        self.total += 1;
+        self.failed += usize::from(source.state == LogSourceState::Failed);
+        self.unread_bytes = self.unread_bytes.saturating_add(source.unread_bytes.unwrap_or_default());
+        self.sources.push(source);
+    }
+
+    fn merge(&mut self, other: Self) {
+        self.total += other.total;
+        self.failed += other.failed;
+        self.unread_bytes = self.unread_bytes.saturating_add(other.unread_bytes);
+        self.sources.extend(other.sources);
+        self.warnings.extend(other.warnings);
+    }
+
+    fn keep_first(&mut self, rows: usize) {
+        self.sources.sort_by(LogSource::compare);
+        self.sources.truncate(rows.min(MAX_LISTED));
+    }
+}
+
+/// Returns this node's components that read log sources.
+pub(crate) fn components(api: &Api) -> Vec<ComponentInfo> {
+    let mut components = api.controller.components();
+    components.retain(|component| COMPONENTS.contains(&component.name.as_str()));
+    components
+}
+
+/// Lists the sources of this node.
+pub(crate) async fn local(api: &Api, filter: &LogSourceFilter) -> LogSourceListing {
+    let mut listing = LogSourceListing::default();
+    if !filter.node.is_empty() && *filter.node != *api.name {
+        return listing;
+    }
+
+    // A busy component takes a second to time out, so the components are queried concurrently.
+    let mut requests = Vec::new();
+    for component in components(api) {
+        if filter.component.is_empty() || filter.component == component.id {
+            requests.push(of_component(api, component.id, filter));
+        }
+    }
+
+    for other in join_all(requests).await {
+        listing.merge(other);
+    }
+    listing.keep_first(filter.rows);
+    listing
+}
+
+async fn of_component(api: &Api, id: String, filter: &LogSourceFilter) -> LogSourceListing {
+    let debug_info = api.controller.component(&id).await.map(|detail| detail.debug_info).unwrap_or_default();
+
+    let mut listing = LogSourceListing::default();
+    if debug_info.is_empty() {
+        let node = &api.name;
+        listing
+            .warnings
+            .push(format!("{id} on {node} is busy or not running, so its sources are not listed"));
+    }
+
+    for statement in &debug_info {
+        if let Statement::Block { name, body, .. } = statement
+            && name == "targets_info"
+        {
+            let source = LogSource::from_block(&api.name, &id, body);
+            if filter.matches(&source) {
+                listing.add(source);
+            }
+        }
+    }
+
+    listing.keep_first(filter.rows);
+    listing
+}
+
+/// Lists the sources of all nodes.
+pub(crate) async fn cluster_wide(api: &Api, filter: &LogSourceFilter) -> LogSourceListing {
+    let body = json!(filter).to_string().into();
+    let others = peer_query::query_others::<LogSourceListing>(api, REQUEST_KIND, body, "its log sources");
+    let (mut listing, (responses, warnings)) = futures_util::future::join(local(api, filter), others).await;
+
+    listing.warnings.extend(warnings);
+    for (_, other) in responses {
+        listing.merge(other);
+    }
+    listing.keep_first(filter.rows);
+    listing
+}
+
+/// Registers the handler for peer requests.
+pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
+    peer_query::serve(api, cluster, REQUEST_KIND, respond_to_peer);
+}
+
+async fn respond_to_peer(api: Api, filter: LogSourceFilter) -> Result<LogSourceListing, String> {
+    Ok(local(&api, &filter).await)
+}
+
+/// Handles `/api/v1/cluster/log-sources`.
+pub(crate) async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Response {
+    let (filter, offset) = match parse_query(query.as_deref().unwrap_or_default()) {
+        Ok(parsed) => parsed,
+        Err(error) => return bad_request(&error),
+    };
+
+    let data = api.data_runtime.clone();
+    respond_on_data_runtime(&data, async move {
+        let LogSourceListing { total, failed, unread_bytes, sources, warnings } =
+            cluster_wide(&api, &filter).await;
+        let sources = sources.get(offset..).unwrap_or_default();
+
+        let body =
+            json!({ "total": total, "failed": failed, "unreadBytes": unread_bytes, "sources": sources });
+        Json(success(body, warnings)).into_response()
+    })
+    .await
+}
+
+/// Returns the filter and the offset.
+fn parse_query(query: &str) -> Result<(LogSourceFilter, usize), String> {
+    let mut filter = LogSourceFilter::default();
+    let mut offset = 0;
+    let mut limit = DEFAULT_LIMIT;
+
+    for (name, value) in url::form_urlencoded::parse(query.as_bytes()).filter(|(_, value)| !value.is_empty())
+    {
+        let number = || value.parse::<usize>().map_err(|_| format!("{name} must be a number; got {value:?}"));
+        match &*name {
+            "q" => filter.q = value.to_string(),
+            "component" => filter.component = value.to_string(),
+            "node" => filter.node = value.to_string(),
+            "offset" => offset = number()?,
+            "limit" => limit = number()?,
+            "state" => {
+                let invalid = || format!("state must be failed, missing, reading or inactive; got {value:?}");
+                filter.state = Some(LogSourceState::from_name(&value).ok_or_else(invalid)?);
+            }
+            _ => {
+                return Err(format!(
+                    "unknown parameter {name:?}; use q, component, node, state, offset or limit"
+                ));
+            }
+        }
+    }
+
+    filter.rows = offset.saturating_add(limit);
+    if filter.rows > MAX_LISTED {
+        return Err(format!(
+            "offset and limit must add up to at most {MAX_LISTED}; use a filter for the rest"
+        ));
+    }
+    Ok((filter, offset))
+}
+
+#[cfg(test)]
+mod tests {
+    use syntax::{ToValue as _, Value};
+
+    use super::*;
+
+    fn source(attributes: Vec<(&str, Value)>) -> LogSource {
+        let block: Vec<Statement> =
+            attributes.into_iter().map(|(name, value)| Statement::attribute(name, value)).collect();
+        LogSource::from_block("node", "loki.source.file.a", &block)
+    }
+
+    fn file(path: &str, unread_bytes: u64) -> LogSource {
+        source(vec![
+            ("path", path.to_value()),
+            ("is_running", true.to_value()),
+            ("unread_bytes", unread_bytes.to_value()),
+        ])
+    }
+
+    fn failed_pod() -> LogSource {
+        source(vec![("id", "shop/cart:app:1".to_value()), ("last_error", "403 Forbidden".to_value())])
+    }
+
+    #[test]
+    fn failed_and_lagging_sources_come_first_and_totals_include_unlisted_ones() {
+        let mut listing = LogSourceListing::default();
+        for source in [file("/a", 1), file("/b", 7), failed_pod()] {
+            let mut of_node = LogSourceListing::default();
+            of_node.add(source);
+            listing.merge(of_node);
+        }
+        listing.keep_first(2);
+
+        let names: Vec<&str> = listing.sources.iter().map(|source| source.name.as_str()).collect();
+        assert_eq!(names, ["shop/cart:app:1", "/b"]);
+        assert_eq!((listing.total, listing.failed, listing.unread_bytes), (3, 1, 8));
+    }
+
+    #[test]
+    fn filter_requires_all_words_and_the_state() {
+        let matches = |query: &str| parse_query(query).unwrap().0.matches(&failed_pod());
+
+        assert!(matches("") && matches("q=CART+forbidden&state=failed"));
+        assert!(!matches("q=cart+web") && !matches("state=reading"));
+    }
+
+    #[test]
+    fn invalid_queries_are_rejected() {
+        for query in ["state=down", "limit=-1", "offset=5000", "limit=18446744073709551615", "path=/a"] {
+            assert!(parse_query(query).is_err(), "{query}");
+        }
+    }
+}
