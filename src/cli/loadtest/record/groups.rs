@@ -19,6 +19,8 @@ pub(super) struct ActiveTarget {
     scrape_url: String,
     scrape_interval: String,
     health: String,
+    owner: Option<String>,
+    key: Option<String>,
     discovered_labels: LabelSet,
     pub(super) labels: LabelSet,
     pub(super) samples: Option<usize>,
@@ -30,6 +32,8 @@ pub(super) struct Draft {
     pub(super) group: TargetGroup,
     /// The URL of one target. It is not recorded.
     pub(super) url: String,
+    /// The query for that target at `/debug/response`, if a collector scrapes it.
+    pub(super) owner_query: Option<String>,
     pub(super) is_sized: bool,
     total_series: usize,
 }
@@ -116,7 +120,19 @@ impl Draft {
             page: SamplePage::BuiltIn(kind.name().to_owned()),
             ..TargetGroup::default()
         };
-        Self { group, url: target.scrape_url.clone(), is_sized: target.samples.is_some(), total_series: 0 }
+
+        let owner_query = target.owner.as_ref().zip(target.key.as_ref()).map(|(owner, key)| {
+            let pairs =
+                [("node", owner), ("pool", &target.scrape_pool), ("key", key), ("url", &target.scrape_url)];
+            url::form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish()
+        });
+        Self {
+            group,
+            url: target.scrape_url.clone(),
+            owner_query,
+            is_sized: target.samples.is_some(),
+            total_series: 0,
+        }
     }
 }
 

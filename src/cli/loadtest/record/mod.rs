@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::{output_file, write_file};
-use crate::cli::cluster::client::ClientArgs;
+use crate::cli::cluster::client::{ClientArgs, base_url};
 use crate::cli::scenario::runtime;
 use crate::cli::server::DEFAULT_SERVER;
 use groups::{ActiveTarget, Grouper};
@@ -107,7 +107,7 @@ impl Record {
 
         if !self.no_pages {
             eprintln!("Reading the pages of {} targets", drafts.len());
-            drafts = pages::read_all(drafts).await?;
+            drafts = pages::read_all(&base_url(&self.server), drafts).await?;
         }
         for job in
             BTreeSet::from_iter(drafts.iter().filter(|draft| !draft.is_sized).map(|draft| &draft.group.job))
