@@ -55,6 +55,7 @@ fn url_selects_the_page_and_its_size_is_estimated() {
         ("http://127.16.0.1:9090/metrics", "go_goroutines"),
         ("http://api/api/v1/nodes/worker-1.example/proxy/metrics/cadvisor", "container_cpu_usage"),
         ("http://kube-state-metrics.monitoring:8080/metrics", "kube_pod_info"),
+        ("http://kubernetes.default.svc:443/metrics", "apiserver_request_total"),
         ("http://database:9100/metrics", "node_load1"),
     ] {
         let page = cluster.scrape(&url.parse().unwrap(), TIME);

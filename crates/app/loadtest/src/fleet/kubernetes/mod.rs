@@ -269,6 +269,7 @@ impl KubernetesFleet {
             // The kubelet's other pages, such as those of probes and resources, are small.
             Some(Kind::Kubelet) if !url.path().ends_with("/metrics") => Kind::Application,
             Some(kind) => kind,
+            None if is_api_server(url) => Kind::ApiServer,
             None => suggested,
         };
 
@@ -282,8 +283,9 @@ impl KubernetesFleet {
         let revision = self.revision();
         let pods = Vec::from_iter(slots.map(|slot| self.pod(slot, revision)));
 
-        // Static hosts are as many in a sample as in the whole fleet, so their pages are not resized.
-        let is_static_host = member.is_none() && kind == Kind::NodeExporter;
+        // Static hosts and the API server's Service are as many in a sample as in the whole fleet, so their
+        // pages are not resized.
+        let is_static_host = member.is_none() && matches!(kind, Kind::NodeExporter | Kind::ApiServer);
         let page = if is_static_host { &PAGES[kind as usize] } else { &self.pages[kind as usize] };
         RenderedPage {
             text: page.render(xxh3_64(url.to_string().as_bytes()), &pods, LineOrder::AsGiven, time),
@@ -296,4 +298,12 @@ impl KubernetesFleet {
             },
         }
     }
+}
+
+/// Returns whether a URL names the API server's own page, by its Service or its usual port.
+fn is_api_server(url: &Uri) -> bool {
+    let host = url.host().unwrap_or_default();
+    let is_service = host == "kubernetes" || host.starts_with("kubernetes.default");
+
+    (is_service || url.port_u16() == Some(6443)) && url.path() == "/metrics"
 }
