@@ -9,6 +9,9 @@ use crate::verifier::TargetScore;
 
 /// The maximum number of targets listed when a guarantee is violated.
 const MAX_WORST_TARGETS: usize = 5;
+/// A scenario has synthetic targets and a short interval, so its costs are no basis for a deployment.
+const SIZING_HINT: &str =
+    "RSS includes the executable; to find out what to deploy, run `collector loadtest size`";
 
 /// Whether tables have columns for the CPU and memory of the nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -172,25 +175,13 @@ fn nodes(nodes: &[NodeCost], costs: CostColumns) -> Vec<String> {
     rows.extend(nodes.iter().map(node));
 
     if costs == CostColumns::Shown {
-        return columns(&rows).into_iter().chain(sizing_line(nodes)).collect();
+        return columns(&rows).into_iter().chain([SIZING_HINT.to_owned()]).collect();
     }
 
     let without_costs = |[name, state, targets, rate, ..]: [String; 9]| [name, state, targets, rate];
     let mut lines = columns(&Vec::from_iter(rows.into_iter().map(without_costs)));
     lines.push("CPU and memory are omitted, because this build is unoptimized".to_owned());
     lines
-}
-
-/// Returns the resources for the tested workload. Twice the highest usage lets a node take over targets.
-fn sizing_line(nodes: &[NodeCost]) -> Option<String> {
-    let scrapers = nodes.iter().filter(|node| node.scraped_samples > 0 && node.seconds > 0.0);
-    let cores = scrapers.clone().map(|node| node.cpu_seconds / node.seconds).reduce(f64::max)?;
-    let peak_bytes = scrapers.map(|node| node.peak_rss_bytes).max()?;
-
-    let replicas = nodes.iter().filter(|node| node.targets.is_some()).count();
-    let millicores = (2000.0 * cores).ceil();
-    let mebibytes = (2 * peak_bytes).div_ceil(1 << 20);
-    (replicas > 0).then(|| format!("sizing for this workload: replicas {replicas}, each with cpu {millicores}m and memory {mebibytes}Mi"))
 }
 
 fn node(node: &NodeCost) -> [String; 9] {
@@ -361,15 +352,6 @@ mod tests {
     }
 
     #[test]
-    fn sizing_doubles_the_highest_usage_for_the_remaining_nodes() {
-        let killed = NodeCost { scraped_samples: 1, ..report().nodes.remove(0) };
-        let running = NodeCost { targets: Some(9), cpu_seconds: 22.5, peak_rss_bytes: 1, ..killed.clone() };
-
-        let line = sizing_line(&[killed, running.clone(), running]).unwrap();
-        assert!(line.ends_with("replicas 2, each with cpu 1000m and memory 44Mi"), "{line}");
-    }
-
-    #[test]
     fn violations_are_listed_with_the_worst_targets() {
         let expected = "\
 kill: 60 s, 60 targets, 30300 series, 0 samples in 0 requests, 0.0 bytes per sample
@@ -381,6 +363,7 @@ total                  -         -    900     4    8.0 s        -      0        
 
 node     state  targets  samples/s  CPU s  µs/sample  cores     RSS    peak
 node-1  killed        -      10.0k   0.90       2.00  0.020  21 MiB  22 MiB
+RSS includes the executable; to find out what to deploy, run `collector loadtest size`
 
 kill at 00:45: 4 gaps of a target that is hit, 3 allowed, from 45.0 s to 52.0 s
   target-00007: 4 gaps (4 never scraped, 0 lost), 0 duplicates, 0 partial; missed at [5, 6]
