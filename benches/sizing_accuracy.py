@@ -23,8 +23,8 @@ prometheus.remote_write "default" {
 # The configuration and the flags of each fleet.
 FLEETS = {
     "annotations": ((REPOSITORY / "deploy/helm/collector/config/cluster.alloy").read_text(), "--pods 4000 --series 150"),
-    "monitors": (MONITORS, "--pods 600 --nodes 20 --series 300"),
-    "hosts": ((REPOSITORY / "examples/node-exporter.alloy").read_text(), "--pods 400 --nodes 400"),
+    "monitors": (MONITORS, "--pods 600 --kubernetes-nodes 20 --series 300"),
+    "hosts": ((REPOSITORY / "examples/node-exporter.alloy").read_text(), "--pods 400 --kubernetes-nodes 400"),
 }
 
 

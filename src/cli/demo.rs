@@ -15,7 +15,7 @@ use super::scenario::{engine_options, run_scenario};
 
 #[derive(Args)]
 pub struct Demo {
-    /// Initial number of nodes; during the run, one joins, one leaves and one is killed
+    /// Initial number of collector nodes; during the run, one joins, one leaves and one is killed
     #[arg(long, default_value_t = 3)]
     nodes: usize,
     /// Number of synthetic targets

@@ -48,7 +48,7 @@ pub struct Loadtest {
 
 #[derive(Args)]
 pub struct Options {
-    /// Initial number of nodes [default: 3, or the scenario's value]
+    /// Initial number of collector nodes [default: 3, or the scenario's value]
     #[arg(long, value_name = "COUNT")]
     nodes: Option<usize>,
     #[command(flatten)]

@@ -59,6 +59,8 @@ pub struct Isolated {
     pub pipeline: verifier::Pipeline,
     /// What was replaced or left out.
     pub notes: Vec<String>,
+    /// The files that placeholders replace, each with the component that reads it.
+    pub absent_files: Vec<String>,
 }
 
 /// The discovery refresh interval.

@@ -94,7 +94,7 @@ impl TestEnvironment {
             scratch: scratch.path(),
             dir: options.dir.as_deref(),
         };
-        let Isolated { config, mut changes, jobs, pipeline, mut notes } =
+        let Isolated { config, mut changes, jobs, pipeline, mut notes, absent_files } =
             isolate(options.sandbox.as_deref(), &scenario, &endpoints)?;
         notes.iter().for_each(|note| screen.line(note));
         screen.line(&start_message(&scenario));
@@ -137,7 +137,8 @@ impl TestEnvironment {
         if !pipeline.window.is_zero() {
             cluster.startup = Startup::Together;
         }
-        let cluster = Arc::new(LocalCluster::start(cluster).await?);
+        let cluster = LocalCluster::start(cluster).await;
+        let cluster = Arc::new(cluster.map_err(|error| error.with_absent_files(&absent_files))?);
         screen.line(&format!(
             "all nodes are ready; waiting for the first samples of {} targets",
             targets.listed_count()

@@ -88,6 +88,10 @@ pub struct FleetConfig {
     pub notes: Vec<String>,
     /// The differences from the real configuration that affect the result.
     pub warnings: Vec<String>,
+    /// The components that lack clustering, which the test enables.
+    pub unclustered: Vec<String>,
+    /// The files that placeholders replace, each with the component that reads it.
+    pub absent_files: Vec<String>,
     /// The scrapes of the collector's own metrics, which have no target and cost little.
     pub self_scrapes: Vec<String>,
     /// The settings that drop queued samples, each with its age.

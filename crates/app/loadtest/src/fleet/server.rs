@@ -41,6 +41,8 @@ struct FleetHandler {
     largest_target: AtomicUsize,
     received_bytes: AtomicU64,
     is_receiver_down: AtomicBool,
+    /// Whether the API server has had a request.
+    is_watched: AtomicBool,
     /// Set only during a measurement, because decoding takes more CPU time than the nodes do.
     tally: Mutex<Option<(Tally, Instant)>>,
 }
@@ -74,6 +76,7 @@ impl FleetServer {
             largest_target: 0.into(),
             received_bytes: 0.into(),
             is_receiver_down: false.into(),
+            is_watched: false.into(),
             tally: Mutex::default(),
         });
         Ok(Self { server: Server::serve(listener, handler.clone())?, handler })
@@ -91,6 +94,11 @@ impl FleetServer {
 
     pub(crate) fn received_bytes(&self) -> u64 {
         self.handler.received_bytes.load(Relaxed)
+    }
+
+    /// Returns whether the fleet is recorded, or a node has used its Kubernetes API.
+    pub(crate) fn provides_discovery(&self) -> bool {
+        matches!(self.handler.simulation, Simulation::Replay(_)) || self.handler.is_watched.load(Relaxed)
     }
 
     /// Returns the recorded jobs that the configuration lacks.
@@ -136,7 +144,10 @@ impl FleetHandler {
             (Simulation::Replay(replay), _) => whole(replay.discover(url.query().unwrap_or_default())),
             (Simulation::Kubernetes(_), RECORDED_PATH) => whole(serde_json::json!([])),
             (Simulation::Kubernetes(fleet), HOSTS_PATH) => whole(fleet.hosts()),
-            (Simulation::Kubernetes(fleet), _) => api::respond(fleet.clone(), url),
+            (Simulation::Kubernetes(fleet), _) => {
+                self.is_watched.store(true, Relaxed);
+                api::respond(fleet.clone(), url)
+            }
         };
 
         let mut response = Response::new(body);

@@ -128,6 +128,32 @@ pub enum ClusterError {
     /// The task that starts a node panicked or was canceled.
     #[error("cluster: a node start was aborted: {0}")]
     Task(#[from] tokio::task::JoinError),
+    /// A node rejected a configuration in which placeholders replace files.
+    #[error(
+        "the configuration does not load without {files}; a test reads an absent file as empty, so create it \
+         with test values for the settings that come from it\nThe error in the rewritten copy is: {cause}"
+    )]
+    AbsentFiles {
+        /// The files, each with the component that reads it.
+        files: String,
+        /// The first error that the node logged.
+        cause: String,
+    },
+}
+
+impl ClusterError {
+    /// Names the absent files of a configuration, if that is what a node failed to load.
+    pub(crate) fn with_absent_files(self, files: &[String]) -> Self {
+        let Self::Process(ProcessError::Exited { log, .. }) = &self else { return self };
+
+        // The node is another process, so its log is the only account of the cause.
+        match log.lines().find_map(|line| line.split_once("msg=\"configuration error\" error=")) {
+            Some((_, cause)) if !files.is_empty() => {
+                Self::AbsentFiles { files: files.join(", "), cause: cause.to_owned() }
+            }
+            _ => self,
+        }
+    }
 }
 
 /// A running cluster; dropping it kills all its processes.

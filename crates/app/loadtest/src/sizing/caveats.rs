@@ -13,6 +13,22 @@ const MIN_RELIABLE_SHARE: f64 = 0.1;
 pub(super) fn caveats(options: &SizingOptions, workload: &Workload, plan: &Plan) -> Vec<String> {
     let mut warnings = options.config.warnings.clone();
 
+    if plan.replicas > 1 {
+        warnings.extend(options.config.unclustered.iter().map(|id| {
+            format!("{id} needs `clustering {{ enabled = true }}`, or every replica does all of its work")
+        }));
+    }
+
+    if let FleetSource::Kubernetes(size) = &options.fleet.source
+        && workload.is_static
+    {
+        warnings.push(format!(
+            "a static target is assumed to have {} series, unless its URL names a known program; set --series, \
+             or record your fleet",
+            size.pod_series
+        ));
+    }
+
     for (id, _) in workload.jobs.iter().filter(|(_, traffic)| traffic.has_only_reports) {
         warnings.push(format!(
             "job {:?} sends only `up` and `scrape_*` to {}; if its rules keep your own metrics, the result is \
@@ -39,7 +55,7 @@ pub(super) fn caveats(options: &SizingOptions, workload: &Workload, plan: &Plan)
         ));
     }
 
-    if options.share < MIN_RELIABLE_SHARE {
+    if options.share < MIN_RELIABLE_SHARE && !workload.is_static {
         warnings
             .push("a prediction from less than 10% of the fleet is rough; raise --sample if you can".into());
     }

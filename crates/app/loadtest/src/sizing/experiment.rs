@@ -54,6 +54,8 @@ pub(super) struct Moment {
 pub(super) struct Results {
     /// The mean usage of the cluster's nodes.
     pub(super) measured: Usage,
+    /// The resident memory of a node that its usage excludes.
+    pub(super) file_backed_bytes: u64,
     pub(super) model: CostModel,
     /// The work of the whole fleet.
     pub(super) workload: Workload,
@@ -95,7 +97,14 @@ pub(super) async fn run(options: &SizingOptions, interval: Duration) -> Result<R
     let observe = |trial: &Trial| Observation { share: trial.share, usage: trial.usage(length) };
     let measured = observe(&experiment.cluster);
     let references = Vec::from_iter(experiment.references.drain(..).map(|trial| observe(&trial)));
-    let mut model = CostModel::fit(measured, [references[0], references[1]], [references[2], references[3]]);
+    let mut model = if workload.is_static {
+        CostModel::fit_static(measured.usage, references[1].usage, references[3].usage)
+    } else {
+        CostModel::fit(measured, [references[0], references[1]], [references[2], references[3]])
+    };
+
+    let readings = experiment.cluster.readings.last().into_iter().flatten();
+    let file_backed_bytes = readings.map(|node| node.file_backed_bytes).max().unwrap_or_default();
 
     experiment.cluster.server.start_outage();
     experiment.observe(Phase::Outage, outage).await?;
@@ -112,7 +121,15 @@ pub(super) async fn run(options: &SizingOptions, interval: Duration) -> Result<R
     let peak =
         timeline.iter().flat_map(|moment| &moment.nodes).map(|node| node.memory_bytes).fold(0.0, f64::max);
     model.burst_bytes = peak - measured.usage.memory_bytes;
-    Ok(Results { measured: measured.usage, model, workload, disk_bytes_per_sample, timeline, warnings })
+    Ok(Results {
+        measured: measured.usage,
+        file_backed_bytes,
+        model,
+        workload,
+        disk_bytes_per_sample,
+        timeline,
+        warnings,
+    })
 }
 
 impl Experiment {
@@ -200,7 +217,11 @@ impl Experiment {
         if large.total().samples_per_second == 0.0 {
             return Err(SizingError::NothingForwarded);
         }
-        Ok(Workload::extrapolate((counted[0].share, &small), (counted[1].share, &large)))
+
+        let mut workload = Workload::extrapolate((counted[0].share, &small), (counted[1].share, &large));
+        // Discovery grows with the fleet even if the rules keep the same targets of every sample.
+        workload.is_static &= !self.cluster.server.provides_discovery();
+        Ok(workload)
     }
 
     /// Returns the scrapes that the nodes have skipped so far. Fails if one is short of memory.

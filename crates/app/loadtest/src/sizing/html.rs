@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use super::experiment::Moment;
-use super::report::{SizingReport, percent};
+use super::report::SizingReport;
 use super::{CLUSTER_NODES, MIB};
 use crate::report::mm_ss;
 
-const STYLE: &str = ":root{color-scheme:light dark}\
-    body{font:16px system-ui,sans-serif;max-width:60rem;margin:2rem auto;padding:0 1rem}\
-    h2{font-size:1.15rem}h3{font-size:1rem}pre{overflow-x:auto}\
-    text{font-size:12px;fill:currentColor}path{stroke:#8886}polyline{fill:none;stroke-width:1.5}";
-const COLORS: [&str; CLUSTER_NODES] = ["#2f7ed8", "#e07b00", "#1a9e77"];
+/// The style sheet of the web UI, followed by the rules that only this page needs.
+const STYLE: &str = concat!(include_str!("../../../admin/src/ui/ui.css"), include_str!("report.css"));
+/// The color of each node's line.
+const COLORS: [&str; CLUSTER_NODES] = ["--link", "--warn", "--ok"];
 /// The size of a plot, without its labels.
 const WIDTH: f64 = 800.0;
 const HEIGHT: f64 = 150.0;
@@ -21,27 +20,43 @@ const SECONDS_PER_POINT: usize = 5;
 impl SizingReport {
     /// Returns the report with plots over time.
     pub fn html(&self) -> String {
-        let title = escape(&format!("Sizing for {}", self.fleet));
+        let title = escape(&format!("Sizing of {} on {}", self.config, self.date));
         let mut page = format!(
             "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\">\
              <meta name=\"viewport\" content=\"width=device-width\">\
-             <title>{title}</title><style>{STYLE}</style><h1>{title}</h1>\n"
+             <title>{title}</title><style>{STYLE}</style>\n<main class=\"sizing\"><h1>{title}</h1>\n"
         );
 
-        // On a page, the result comes first.
-        page.extend(self.sections().iter().rev().map(|(heading, lines)| section(heading, &lines.join("\n"))));
+        page += &section(&format!("Deploy for {}", self.scraped()), &self.plan_html());
+        page += &section("Warnings", &list("caveats", &self.warnings));
+        page += &section("At the receiver", &table(&self.job_rows(), 2));
+        page += &section("Cost", &(table(&self.cost_rows(), 1) + &paragraph(&self.memory_note())));
+        page += &section("The run", &self.plots());
+        page += &section("Helm values", &format!("<pre>{}</pre>", escape(&self.helm_values())));
+        page += &section("Changes to the configuration for the run", &list("soft", &self.config_notes));
+        page + "</main></html>\n"
+    }
 
-        page += &format!("<h2>The run with {} of the fleet</h2>\n", percent(self.sample));
-        page += &self.plot("Memory in MiB, one line per collector", CLUSTER_NODES, |moment, node| {
+    fn plan_html(&self) -> String {
+        let mut html = paragraph(&self.basis());
+        html.extend(self.single_process_note().map(paragraph));
+
+        html += "<table class=\"plan\"><tbody>\n";
+        for row in self.plan_rows() {
+            let [name, value, reason] = row.map(|cell| escape(&cell));
+            html += &format!("<tr><th scope=\"row\">{name}</th><td>{value}</td><td>{reason}</td></tr>\n");
+        }
+        html + "</tbody></table>"
+    }
+
+    fn plots(&self) -> String {
+        let mut page = self.plot("Memory in MiB, one line per collector", CLUSTER_NODES, |moment, node| {
             moment.nodes[node].memory_bytes / MIB
         });
         page += &self.plot("CPU in millicores, one line per collector", CLUSTER_NODES, |moment, node| {
             moment.nodes[node].cores * 1e3
         });
-        page += &self.plot("At the receiver (kB/s)", 1, |moment, _| moment.received_bytes as f64 / 1e3);
-
-        page += &section("Helm values", &self.helm_values());
-        page + &section("Changes to the configuration", &self.config_notes.join("\n")) + "</html>\n"
+        page + &self.plot("At the receiver in kB/s", 1, |moment, _| moment.received_bytes as f64 / 1e3)
     }
 
     fn plot(&self, title: &str, lines: usize, value: impl Fn(&Moment, usize) -> f64) -> String {
@@ -56,8 +71,9 @@ impl SizingReport {
         let x = |second: usize| (WIDTH * second as f64 / self.timeline.len() as f64).round();
         let y = |value: f64| (HEIGHT * (1.0 - value / top)).round();
 
-        let mut svg =
-            format!("<h3>{title}</h3><svg viewBox=\"-60 -10 920 190\" role=\"img\" aria-label=\"{title}\">");
+        let mut svg = format!(
+            "<h3>{title}</h3><div class=\"scrolling\"><svg viewBox=\"-60 -10 920 190\" role=\"img\" aria-label=\"{title}\">"
+        );
         for level in [0.0, top / 2.0, top] {
             let y = y(level);
             svg += &format!(
@@ -80,14 +96,49 @@ impl SizingReport {
                 .iter()
                 .enumerate()
                 .map(|(index, value)| format!("{},{}", x(index * SECONDS_PER_POINT), y(*value)));
-            svg += &format!("<polyline stroke=\"{color}\" points=\"{}\"/>", Vec::from_iter(points).join(" "));
+            svg += &format!(
+                "<polyline style=\"stroke:var({color})\" points=\"{}\"/>",
+                Vec::from_iter(points).join(" ")
+            );
         }
-        svg + "</svg>\n"
+        svg + "</svg></div>\n"
     }
 }
 
-fn section(heading: &str, text: &str) -> String {
-    format!("<h2>{}</h2><pre>{}</pre>\n", escape(heading), escape(text))
+/// Renders a heading and its markup, or nothing if that is empty.
+fn section(heading: &str, content: &str) -> String {
+    if content.is_empty() {
+        return String::new();
+    }
+    format!("<section><h2>{}</h2>{content}</section>\n", escape(heading))
+}
+
+fn paragraph(text: &str) -> String {
+    format!("<p class=\"soft\">{}</p>", escape(text))
+}
+
+fn list(class: &str, items: &[String]) -> String {
+    if items.is_empty() {
+        return String::new();
+    }
+
+    let items = String::from_iter(items.iter().map(|item| format!("<li>{}</li>\n", escape(item))));
+    format!("<ul class=\"{class}\">{items}</ul>")
+}
+
+/// Renders rows of which the first has the headings. The columns after `text_columns` have numbers.
+fn table<const N: usize>(rows: &[[String; N]], text_columns: usize) -> String {
+    let Some((headings, rows)) = rows.split_first() else { return String::new() };
+    let render = |tag: &str, row: &[String; N]| {
+        let cells = row.iter().enumerate().map(|(column, cell)| {
+            let class = if column < text_columns { "wrap" } else { "n" };
+            format!("<{tag} class=\"{class}\">{}</{tag}>", escape(cell))
+        });
+        format!("<tr>{}</tr>\n", String::from_iter(cells))
+    };
+
+    let body = String::from_iter(rows.iter().map(|row| render("td", row)));
+    format!("<table><thead>{}</thead><tbody>{body}</tbody></table>", render("th", headings))
 }
 
 fn escape(text: &str) -> String {

@@ -9,6 +9,8 @@ mod node_api;
 mod plan;
 mod preflight;
 mod report;
+#[cfg(test)]
+mod tests;
 mod trial;
 
 use std::time::Duration;
@@ -36,6 +38,8 @@ pub struct SizingOptions {
     pub fleet: Fleet,
     /// The configuration under test.
     pub config: FleetConfig,
+    /// Its path, for the report.
+    pub config_name: String,
     /// The share of the fleet that runs.
     pub share: f64,
     /// The minimum length of the measurement.
@@ -87,7 +91,7 @@ pub enum SizingError {
 /// # Errors
 /// Fails if nothing is scraped or delivered, or if the machine cannot keep up.
 pub async fn run(options: &SizingOptions) -> Result<SizingReport, SizingError> {
-    eprintln!("Running {} of {}", report::percent(options.share), options.fleet);
+    eprintln!("Simulating {} of {}", report::percent(options.share), options.fleet);
 
     let preflight = preflight::run(options).await?;
     for warning in &preflight.warnings {

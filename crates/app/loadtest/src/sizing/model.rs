@@ -60,6 +60,15 @@ impl CostModel {
         Self { base, discovery, divided, burst_bytes: 0.0 }
     }
 
+    /// Fits the cost of static targets, which is the same for every sample and thus has no slope. `single` is
+    /// the usage of a node that scrapes all of them, and `idle` that of one that scrapes none.
+    pub(super) fn fit_static(cluster: Usage, single: Usage, idle: Usage) -> Self {
+        let divided = single.plus(-1.0, idle);
+        let base = cluster.plus(-1.0 / CLUSTER_NODES as f64, divided);
+
+        Self { base, divided, ..Self::default() }
+    }
+
     /// Returns the usage of a node that scrapes this share of the series.
     pub(super) fn node(&self, share: f64) -> Usage {
         self.base.plus(1.0, self.discovery).plus(share, self.divided)
@@ -74,6 +83,8 @@ pub(super) struct Workload {
     /// The series of the largest target in the whole fleet.
     pub(super) largest_target: f64,
     pub(super) jobs: BTreeMap<JobId, Traffic>,
+    /// Whether the configuration lists all targets itself, so that the simulated fleet has no effect.
+    pub(super) is_static: bool,
 }
 
 impl Workload {
@@ -100,6 +111,7 @@ impl Workload {
             scraped_series: extend(small.scraped_series, large.scraped_series),
             largest_target: large.largest_target,
             jobs: jobs.collect(),
+            is_static: small.targets == large.targets && small.scraped_series == large.scraped_series,
         }
     }
 
@@ -130,6 +142,15 @@ mod tests {
 
         let parts = [model.base, model.discovery, model.divided, model.node(0.1)];
         assert_eq!(parts.map(|usage| usage.memory_bytes.round()), [20.0, 100.0, 900.0, 210.0]);
+    }
+
+    #[test]
+    fn static_targets_are_divided_among_the_nodes() {
+        let usage = |memory_bytes| Usage { memory_bytes, cores: 0.0 };
+
+        let model = CostModel::fit_static(usage(120.0), usage(315.0), usage(15.0));
+
+        assert_eq!([1.0, 0.5].map(|share| model.node(share).memory_bytes.round()), [320.0, 170.0]);
     }
 
     #[test]

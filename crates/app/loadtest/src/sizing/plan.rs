@@ -24,6 +24,8 @@ const CAPACITY_SERIES_BYTES: f64 = 320.0;
 /// The preset's request, below which the startup of a pod would trigger the autoscaler.
 const MIN_MILLICORES: u64 = 100;
 const MILLICORE_STEP: u64 = 50;
+/// The highest request for which one process is said to suffice.
+const SINGLE_MAX_MILLICORES: u64 = 1000;
 const QUEUE_HEADROOM: f64 = 1.25;
 /// The share of a volume that queues may use.
 const VOLUME_BUDGET: f64 = 0.8;
@@ -41,21 +43,30 @@ pub(super) struct Plan {
     pub(super) queue_gib: u64,
     /// The mean usage of a node.
     pub(super) usual: Usage,
-    /// The peak of the busiest node while another one is lost.
+    /// The peak of the busiest node while another one is lost, or that of the only node.
     pub(super) busiest: Usage,
+    /// Whether one process of the smallest size can do all the work.
+    pub(super) one_process_suffices: bool,
 }
 
 impl Plan {
     /// `backlog_bytes` is what the whole cluster stores during the outage.
     pub(super) fn new(model: &CostModel, workload: &Workload, backlog_bytes: f64) -> Self {
-        let mut memory_mib = MIN_MEMORY_MIB;
+        let single = Self::of(1, MIN_MEMORY_MIB, model, workload, backlog_bytes);
+        let one_process_suffices = single.fits_alone(workload);
 
+        // Discovered targets can multiply without a change to the configuration, so they get an autoscaler.
+        if one_process_suffices && workload.is_static {
+            return Self { max_replicas: 1, one_process_suffices, ..single };
+        }
+
+        let mut memory_mib = MIN_MEMORY_MIB;
         loop {
             let most = if memory_mib < LARGE_MEMORY_MIB { PREFERRED_REPLICAS } else { MAX_REPLICAS };
             let mut plans = (CLUSTER_NODES as u64..=most)
                 .map(|replicas| Self::of(replicas, memory_mib, model, workload, backlog_bytes));
             if let Some(plan) = plans.find(|plan| plan.fits(model, workload)) {
-                return plan;
+                return Self { one_process_suffices, ..plan };
             }
             memory_mib *= 2;
         }
@@ -70,7 +81,7 @@ impl Plan {
     ) -> Self {
         // A target cannot be split.
         let largest_share = (workload.largest_target / workload.scraped_series.max(1.0)).min(1.0);
-        let share = largest_share.max(IMBALANCE / (replicas - 1) as f64);
+        let share = if replicas == 1 { 1.0 } else { largest_share.max(IMBALANCE / (replicas - 1) as f64) };
         let mut busiest = model.node(share);
         busiest.memory_bytes += model.burst_bytes;
 
@@ -85,26 +96,57 @@ impl Plan {
             queue_gib: queue_gib.ceil() as u64,
             usual: model.node(1.0 / replicas as f64),
             busiest,
+            one_process_suffices: false,
         }
     }
 
+    /// Returns the memory that the busiest node may use.
+    fn usable_bytes(&self) -> f64 {
+        self.memory_mib as f64 * MIB * MEMORY_UTILIZATION
+    }
+
+    /// Returns the number of nodes whose capacity the workload fills.
+    fn load(&self, workload: &Workload) -> f64 {
+        workload.scraped_series * CAPACITY_SERIES_BYTES / (self.memory_mib as f64 * MIB - CAPACITY_BASE_BYTES)
+    }
+
+    fn fits_alone(&self, workload: &Workload) -> bool {
+        self.busiest.memory_bytes <= self.usable_bytes()
+            && self.cpu_millicores <= SINGLE_MAX_MILLICORES
+            && self.load(workload) <= TARGET_UTILIZATION
+    }
+
     fn fits(&self, model: &CostModel, workload: &Workload) -> bool {
-        let limit = self.memory_mib as f64 * MIB;
-        let usable = limit * MEMORY_UTILIZATION;
+        let usable = self.usable_bytes();
         let replicas = self.replicas as f64;
-        let load = workload.scraped_series * CAPACITY_SERIES_BYTES / (limit - CAPACITY_BASE_BYTES);
 
         // Further nodes are wasted if each spends most of its memory on what they cannot divide.
         let is_economical =
             self.replicas == CLUSTER_NODES as u64 || model.node(0.0).memory_bytes <= usable / 2.0;
         is_economical
             && self.busiest.memory_bytes <= usable
-            && load <= (replicas * TARGET_UTILIZATION).min((replicas - 1.0) / IMBALANCE)
+            && self.load(workload) <= (replicas * TARGET_UTILIZATION).min((replicas - 1.0) / IMBALANCE)
     }
 
     /// Returns values for the Helm chart.
     pub(super) fn helm_values(&self) -> String {
         let Self { replicas, max_replicas, memory_mib, cpu_millicores, volume_gib, .. } = self;
+        let scaling = if *replicas == 1 {
+            "replicas: 1
+  autoscaling:
+    horizontal:
+      enabled: false"
+                .to_owned()
+        } else {
+            format!(
+                "autoscaling:
+    horizontal:
+      enabled: true
+      minReplicas: {replicas}
+      maxReplicas: {max_replicas}"
+            )
+        };
+
         format!(
             "preset: cluster
 alloy:
@@ -115,11 +157,7 @@ alloy:
     limits:
       memory: {memory_mib}Mi
 controller:
-  autoscaling:
-    horizontal:
-      enabled: true
-      minReplicas: {replicas}
-      maxReplicas: {max_replicas}
+  {scaling}
   # Helm replaces your list with this one, so add your storageClassName here.
   volumeClaimTemplates:
     - metadata:

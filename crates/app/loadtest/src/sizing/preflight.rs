@@ -29,7 +29,7 @@ pub(super) async fn run(options: &SizingOptions) -> Result<Preflight, SizingErro
     let node = trial.cluster.node(0)?;
     let targets = wait_for_discovery(&node).await?;
 
-    let mut warnings = component_warnings(&node).await?;
+    let mut warnings = component_warnings(&node, &targets).await?;
     let active: HashSet<&String> = targets.active_targets.iter().map(|target| &target.scrape_pool).collect();
     let empty = targets.dropped_target_counts.keys().filter(|pool| !active.contains(pool));
     let empty = empty.filter(|pool| !options.config.self_scrapes.iter().any(|id| pool.ends_with(id)));
@@ -72,8 +72,12 @@ async fn wait_for_discovery(node: &Node) -> Result<TargetList, SizingError> {
     }
 }
 
-async fn component_warnings(node: &Node) -> Result<Vec<String>, SizingError> {
+async fn component_warnings(node: &Node, targets: &TargetList) -> Result<Vec<String>, SizingError> {
     let mut warnings = Vec::new();
+    let has_pool = |id: &str| {
+        let prefix = format!("{id}/");
+        targets.dropped_target_counts.keys().any(|pool| pool.starts_with(&prefix))
+    };
 
     for component in node_api::components(node).await? {
         let id = component.id();
@@ -83,6 +87,8 @@ async fn component_warnings(node: &Node) -> Result<Vec<String>, SizingError> {
             warnings.push(format!("{id} keeps no target after {rule}"));
         } else if component.health.state == "unhealthy" {
             warnings.push(format!("{id} is unhealthy: {}", component.health.message));
+        } else if component.name.starts_with("prometheus.operator.") && !has_pool(&id) {
+            warnings.push(format!("{id} selects no resource in this fleet, so its cost is missing"));
         }
     }
 

@@ -27,29 +27,32 @@ struct JobTraffic {
 /// What a configuration needs for a fleet. docs/development/load-test-reports.md describes its JSON.
 #[derive(Clone, Debug, Serialize)]
 pub struct SizingReport {
-    pub(super) fleet: String,
-    pub(super) sample: f64,
+    pub(super) config: String,
+    /// The day of the run, in UTC.
+    pub(super) date: String,
+    fleet: String,
+    sample: f64,
     predicted: bool,
+    static_targets: bool,
     targets: f64,
     scraped_series: f64,
     measured: Usage,
+    file_backed_bytes: u64,
     cost: CostModel,
     jobs: Vec<JobTraffic>,
     receiver: Traffic,
     outage_seconds: u64,
     disk_bytes_per_sample: f64,
     deploy: Plan,
-    warnings: Vec<String>,
+    pub(super) warnings: Vec<String>,
     pub(super) config_notes: Vec<String>,
     pub(super) timeline: Vec<Moment>,
 }
 
-/// A heading and its lines.
-pub(super) type Section = (String, Vec<String>);
-
 impl SizingReport {
     pub(super) fn new(options: &SizingOptions, results: Results, mut warnings: Vec<String>) -> Self {
-        let Results { measured, model, workload, disk_bytes_per_sample, timeline, .. } = results;
+        let Results { measured, file_backed_bytes, model, workload, disk_bytes_per_sample, timeline, .. } =
+            results;
         let receiver = workload.total();
         let backlog_bytes =
             options.outage.as_secs_f64() * receiver.samples_per_second * disk_bytes_per_sample;
@@ -61,13 +64,23 @@ impl SizingReport {
         let mut jobs =
             Vec::from_iter(workload.jobs.into_iter().map(|(id, traffic)| JobTraffic { id, traffic }));
         jobs.sort_by(|a, b| b.traffic.series.total_cmp(&a.traffic.series));
+
+        let (fleet, sample) = if workload.is_static {
+            (count(workload.targets, "static target"), 1.0)
+        } else {
+            (options.fleet.to_string(), options.share)
+        };
         Self {
-            fleet: options.fleet.to_string(),
-            sample: options.share,
-            predicted: options.share < 1.0,
+            config: options.config_name.clone(),
+            date: jiff::Timestamp::now().strftime("%Y-%m-%d").to_string(),
+            fleet,
+            sample,
+            predicted: sample < 1.0,
+            static_targets: workload.is_static,
             targets: workload.targets.round(),
             scraped_series: workload.scraped_series.round(),
             measured,
+            file_backed_bytes,
             cost: model,
             jobs,
             receiver,
@@ -82,107 +95,157 @@ impl SizingReport {
 
     /// Returns values for the Helm chart.
     pub fn helm_values(&self) -> String {
-        // A warning can quote a user's text, which must stay within its comment.
-        let comment = |warning: &String| {
-            format!(
-                "# Warning: {}\n",
-                warning.replace(|character: char| character.is_whitespace() || character.is_control(), " ")
-            )
-        };
-        let warnings = String::from_iter(self.warnings.iter().map(comment));
+        let warnings = self.warnings.iter().map(|warning| format!("# Warning: {}\n", single_line(warning)));
+        let warnings = String::from_iter(warnings);
 
-        format!("# For {}, {}.\n{warnings}{}", self.fleet, self.basis(), self.deploy.helm_values())
+        format!("# For {}.\n# {}\n{warnings}{}", self.scraped(), self.basis(), self.deploy.helm_values())
     }
 
-    fn basis(&self) -> String {
-        if self.predicted {
-            format!("predicted from {} of the fleet", percent(self.sample))
+    /// Describes what the configuration scrapes.
+    pub(super) fn scraped(&self) -> String {
+        let about = if self.predicted { "about " } else { "" };
+        format!("{about}{} with {} series", count(self.targets, "target"), short_rate(self.scraped_series))
+    }
+
+    /// Returns a sentence on where those targets come from.
+    pub(super) fn basis(&self) -> String {
+        let fleet = &self.fleet;
+
+        if self.static_targets {
+            "The configuration lists these targets itself, and the run scraped all of them.".to_owned()
+        } else if self.predicted {
+            let sample = percent(self.sample);
+            format!("The configuration selects these from {fleet}, as predicted from a run with {sample}.")
         } else {
-            "from a run at full size".to_owned()
+            format!("The configuration selects these from {fleet}, and the run scraped all of them.")
         }
     }
 
-    pub(super) fn sections(&self) -> Vec<Section> {
-        let basis = self.basis();
-        let work = format!("{} scraped series", short_rate(self.scraped_series));
-
-        let mut sections = vec![
-            (
-                format!("Measured with {} of the fleet", percent(self.sample)),
-                columns(&[usage_row(&format!("each of {CLUSTER_NODES} nodes"), self.measured)]),
-            ),
-            (format!("Cost of {work}, {basis}"), self.cost_lines()),
-            (format!("At the receiver, {basis}"), self.job_lines()),
-            ("Warnings".to_owned(), self.warnings.clone()),
-            (format!("Deploy for {}, {basis}", self.fleet), self.plan_lines()),
-        ];
-        sections.retain(|(_, lines)| !lines.is_empty());
-        sections
+    /// Returns a sentence on whether the work needs a cluster, if it does not.
+    pub(super) fn single_process_note(&self) -> Option<&'static str> {
+        self.deploy.one_process_suffices.then_some(match self.deploy.replicas {
+            1 => "One process suffices. Use a cluster only if scraping must continue while it is down.",
+            _ => "One process would suffice. The others keep scraping when a pod is lost or the fleet grows.",
+        })
     }
 
-    fn cost_lines(&self) -> Vec<String> {
-        columns(&[
-            usage_row("base, on every node", self.cost.base),
-            usage_row("discovery, on every node", self.cost.discovery),
-            usage_row("scraping and sending, divided among the nodes", self.cost.divided),
-        ])
-    }
-
-    fn job_lines(&self) -> Vec<String> {
-        let row = |job: &str, writer: &str, traffic: Traffic| {
-            let [series, samples, bytes] =
-                [traffic.series, traffic.samples_per_second, traffic.bytes_per_second].map(short_rate);
-            [
-                job.escape_debug().to_string(),
-                writer.replace("prometheus.remote_write.", ""),
-                series,
-                samples,
-                bytes,
-            ]
-        };
-
-        let mut rows = vec![["job", "writer", "series", "samples/s", "bytes/s"].map(str::to_owned)];
-        rows.extend(
-            self.jobs.iter().take(MAX_JOB_ROWS).map(|job| row(&job.id.job, &job.id.writer, job.traffic)),
-        );
-        let total = match self.jobs.len().saturating_sub(MAX_JOB_ROWS) {
-            0 => "total".to_owned(),
-            omitted => format!("total, with {omitted} smaller jobs"),
-        };
-        rows.push(row(&total, "", self.receiver));
-        columns(&rows)
-    }
-
-    fn plan_lines(&self) -> Vec<String> {
+    /// Returns the name, the value and the reason of each setting.
+    pub(super) fn plan_rows(&self) -> [[String; 3]; 4] {
         let Plan { replicas, max_replicas, memory_mib, cpu_millicores, volume_gib, usual, busiest, .. } =
             self.deploy;
         let outage = model::duration::format(Duration::from_secs(self.outage_seconds));
         let [usual_mib, peak_mib] = [usual, busiest].map(|usage| (usage.memory_bytes / MIB).ceil());
         let [usual_cpu, peak_cpu] = [usual, busiest].map(|usage| (usage.cores * 1000.0).ceil());
 
-        vec![
-            format!("replicas    {replicas}"),
-            format!("autoscaler  {replicas} to {max_replicas} replicas"),
-            format!(
-                "memory      {memory_mib}Mi request and limit (predicted use {usual_mib}Mi, up to {peak_mib}Mi after losing a pod)"
+        let (scaling, memory_peak, cpu_peak) = match replicas {
+            1 => ("no autoscaler".to_owned(), format!("up to {peak_mib}Mi"), String::new()),
+            _ => (
+                format!("autoscaler from {replicas} to {max_replicas}"),
+                format!("up to {peak_mib}Mi after losing a pod"),
+                format!(", {peak_cpu}m after losing a pod"),
             ),
-            format!(
-                "CPU         {cpu_millicores}m request, no limit (predicted use {usual_cpu}m, {peak_cpu}m after losing a pod)"
-            ),
-            format!(
-                "volume      {volume_gib}Gi per pod for an outage of {outage} ({:.1} bytes per sample)",
-                self.disk_bytes_per_sample
-            ),
+        };
+        let sample_bytes = self.disk_bytes_per_sample;
+
+        [
+            ["Replicas".to_owned(), replicas.to_string(), scaling],
+            [
+                "Memory".to_owned(),
+                format!("{memory_mib}Mi"),
+                format!("request and limit; predicted use {usual_mib}Mi, {memory_peak}"),
+            ],
+            [
+                "CPU".to_owned(),
+                format!("{cpu_millicores}m"),
+                format!("request, no limit; predicted use {usual_cpu}m{cpu_peak}"),
+            ],
+            [
+                "Volume".to_owned(),
+                format!("{volume_gib}Gi"),
+                format!("per pod, for an outage of {outage} at {sample_bytes:.1} bytes per sample"),
+            ],
         ]
+    }
+
+    /// Returns a sentence that names the measure of memory.
+    pub(super) fn memory_note(&self) -> String {
+        format!(
+            "Memory is anonymous resident memory. RSS, as on the cluster page, also counts {} MiB of the \
+             executable, which the kernel can reclaim.",
+            self.file_backed_bytes >> 20
+        )
+    }
+
+    /// Returns the headings and the rows of the table of costs.
+    pub(super) fn cost_rows(&self) -> Vec<[String; 3]> {
+        let measured =
+            format!("Measured on each of {CLUSTER_NODES} nodes, with {} of the load", percent(self.sample));
+
+        vec![
+            ["Part", "Memory", "CPU"].map(str::to_owned),
+            usage_row("Base, on every node", self.cost.base),
+            usage_row("Discovery, on every node", self.cost.discovery),
+            usage_row("Scraping and sending, divided among the nodes", self.cost.divided),
+            usage_row(&measured, self.measured),
+        ]
+    }
+
+    /// Returns the headings and the rows of the table of jobs, followed by the total.
+    pub(super) fn job_rows(&self) -> Vec<[String; 5]> {
+        let row = |job: &str, writer: &str, traffic: Traffic| {
+            let [series, samples, bytes] =
+                [traffic.series, traffic.samples_per_second, traffic.bytes_per_second].map(short_rate);
+            [single_line(job), writer.replace("prometheus.remote_write.", ""), series, samples, bytes]
+        };
+
+        let mut rows = vec![["Job", "Writer", "Series", "Samples/s", "Bytes/s"].map(str::to_owned)];
+        rows.extend(
+            self.jobs.iter().take(MAX_JOB_ROWS).map(|job| row(&job.id.job, &job.id.writer, job.traffic)),
+        );
+        let total = match self.jobs.len().saturating_sub(MAX_JOB_ROWS) {
+            0 => "Total".to_owned(),
+            omitted => format!("Total, with {omitted} smaller jobs"),
+        };
+        rows.push(row(&total, "", self.receiver));
+        rows
     }
 }
 
 impl fmt::Display for SizingReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.sections()
-            .iter()
-            .try_for_each(|(heading, lines)| writeln!(f, "\n{heading}\n  {}", lines.join("\n  ")))
+        let mut plan = vec![self.basis()];
+        plan.extend(self.single_process_note().map(str::to_owned));
+        plan.push(String::new());
+        plan.extend(self.plan_rows().map(|[name, value, reason]| format!("{name:<8}  {value:>7}  {reason}")));
+
+        let mut costs = columns(&self.cost_rows());
+        costs.push(self.memory_note());
+
+        // In a terminal, the result comes last.
+        let sections = [
+            ("Cost".to_owned(), costs),
+            ("At the receiver".to_owned(), columns(&self.job_rows())),
+            ("Warnings".to_owned(), self.warnings.clone()),
+            (format!("Deploy for {}", self.scraped()), plan),
+        ];
+        for (heading, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
+            writeln!(f, "\n{heading}")?;
+            for line in lines {
+                let indent = if line.is_empty() { "" } else { "  " };
+                writeln!(f, "{indent}{}", single_line(line))?;
+            }
+        }
+        Ok(())
     }
+}
+
+/// Keeps a user's text within its line or comment, and its control characters from the terminal.
+fn single_line(text: &str) -> String {
+    text.replace(|character: char| character.is_whitespace() || character.is_control(), " ")
+}
+
+fn count(number: f64, noun: &str) -> String {
+    format!("{number:.0} {noun}{}", if number.round() == 1.0 { "" } else { "s" })
 }
 
 fn usage_row(name: &str, usage: Usage) -> [String; 3] {

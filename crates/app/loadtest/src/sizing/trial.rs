@@ -30,6 +30,8 @@ pub(super) enum Role {
 pub(super) struct Reading {
     /// The memory that counts toward the node's limit.
     pub(super) memory_bytes: f64,
+    /// The rest of its resident memory, which is mostly the executable.
+    pub(super) file_backed_bytes: u64,
     pub(super) cpu_seconds: f64,
 }
 
@@ -72,7 +74,8 @@ impl Trial {
             dir: engine.dir.as_ref().map(|dir| dir.join(name)),
             ..ClusterOptions::new(engine.binary.clone(), server.configure(&options.config))
         })
-        .await?;
+        .await
+        .map_err(|error| error.with_absent_files(&options.config.absent_files))?;
 
         // Such a node never becomes ready.
         if role == Role::Discovery {
@@ -96,6 +99,7 @@ impl Trial {
 
             readings.push(Reading {
                 memory_bytes: stats.anonymous_bytes as f64,
+                file_backed_bytes: stats.rss_bytes.saturating_sub(stats.anonymous_bytes),
                 cpu_seconds: stats.cpu_seconds.max(threads.values().sum::<Duration>().as_secs_f64()),
             });
         }

@@ -55,7 +55,7 @@ impl Rewriter<'_> {
             .filter_map(|selectors| location.constant::<String>(selectors, "field"));
         if fields.any(|field| field.contains("spec.nodeName=")) {
             self.summary.warnings.insert(format!(
-                "{} selects one node, but the result is for a cluster that scrapes all; for a DaemonSet, use --nodes 1",
+                "{} selects one node, but the result is for a cluster that scrapes all; for a DaemonSet, use --kubernetes-nodes 1",
                 block.id()
             ));
         }

@@ -4,6 +4,7 @@ mod expressions;
 mod fleet;
 mod flow;
 mod inventory;
+mod omissions;
 mod policy;
 mod rewrite;
 
@@ -134,6 +135,8 @@ impl LoadTestSandbox {
             text,
             notes: session.result.notes,
             warnings: session.summary.warnings.into_iter().collect(),
+            unclustered: session.summary.unclustered.into_iter().collect(),
+            absent_files: session.result.absent_files,
             self_scrapes: session.summary.self_scrapes,
             age_limits: session.summary.age_limits,
             shortest_interval: session.summary.intervals.into_iter().min().unwrap_or(DEFAULT_SCRAPE_INTERVAL),

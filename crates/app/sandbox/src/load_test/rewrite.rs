@@ -12,6 +12,7 @@ use syntax::{Reference, quoted};
 
 use super::expressions::{Expressions, PLACEHOLDER_DOCUMENT, substitute_label};
 use super::inventory::{Definition, Inventory};
+use super::omissions::{ASSUMED_TARGETS, omission};
 use super::policy::{TargetSource, Treatment, derived_label};
 use crate::edit::{Edits, blocks};
 use crate::is_connection_setting;
@@ -50,8 +51,9 @@ const USUAL_WINDOW: Duration = Duration::from_secs(60);
 #[derive(Default)]
 pub(super) struct JobSummary {
     pub(super) intervals: Vec<Duration>,
-    /// These three are as in [`loadtest::fleet::FleetConfig`].
+    /// These four are as in [`loadtest::fleet::FleetConfig`].
     pub(super) warnings: BTreeSet<String>,
+    pub(super) unclustered: BTreeSet<String>,
     pub(super) self_scrapes: Vec<String>,
     pub(super) age_limits: Vec<(String, Duration)>,
 }
@@ -89,6 +91,9 @@ impl Visitor for Rewriter<'_> {
             );
         }
         self.apply(treatment, block, &mut expressions, edits)?;
+        if self.runs(location) {
+            self.summary.warnings.extend(omission(block, treatment, inventory.source));
+        }
 
         // An earlier edit of the same attribute takes precedence.
         if !matches!(treatment, Treatment::LeaveOut | Treatment::Discovery) && block.full_name() != "argument"
@@ -96,6 +101,10 @@ impl Visitor for Rewriter<'_> {
             rewrite_attributes(block, &mut expressions, edits);
         }
         if expressions.needs_discovery {
+            if inventory.source == TargetSource::Kubernetes && self.runs(location) {
+                self.summary.warnings.insert(format!("the targets of {id} {ASSUMED_TARGETS}"));
+            }
+
             edits.insert_before(
                 block,
                 &format!(
@@ -161,10 +170,6 @@ impl Rewriter<'_> {
                     &format!("client {{\nendpoint = \"http://{}\"\n}}", self.endpoints.discard),
                 );
                 self.note(block, location, "replaced by an OTLP exporter whose data is not verified");
-                self.summary.warnings.extend(
-                    self.runs(location)
-                        .then(|| format!("the traffic and the queue of {} are not included", block.id())),
-                );
             }
             Treatment::ForwardOtlp => {
                 edits.remove(block, |name| name != "output");
@@ -173,13 +178,6 @@ impl Rewriter<'_> {
             Treatment::LeaveOut => {
                 edits.replace(block.span().range(), "");
                 self.note(block, location, "left out");
-
-                let is_source = ["prometheus.receive_http", "otelcol.receiver.", "loki.source."]
-                    .iter()
-                    .any(|kind| block.full_name().starts_with(kind));
-                if is_source && self.runs(location) {
-                    self.summary.warnings.insert(format!("the data of {} is not included", block.id()));
-                }
             }
         }
         Ok(())
@@ -222,6 +220,12 @@ impl Rewriter<'_> {
                 path = self.endpoints.scratch.join("placeholder");
                 std::fs::write(&path, PLACEHOLDER_DOCUMENT)?;
                 self.note(block, location, "reads a placeholder, because the file is not available");
+
+                let file =
+                    format!("{} ({})", if name.is_empty() { "a file" } else { name.as_str() }, block.id());
+                if self.runs(location) && !self.result.absent_files.contains(&file) {
+                    self.result.absent_files.push(file);
+                }
             }
             *name = path.to_string_lossy().into_owned();
         }
@@ -383,10 +387,7 @@ impl Rewriter<'_> {
         self.note(block, location, "runs with clustering enabled");
 
         if self.runs(location) && !self.inventory.flow.is_local(&block.id()) {
-            self.summary.warnings.insert(format!(
-                "{} needs `clustering {{ enabled = true }}`, or every replica does all of its work",
-                block.id()
-            ));
+            self.summary.unclustered.insert(block.id());
         }
     }
 

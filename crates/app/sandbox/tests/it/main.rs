@@ -197,3 +197,32 @@ fn sizing_warns_about_pushed_data_and_node_selectors() {
     assert!(warnings.contains("prometheus.receive_http.pushed is not included"), "{warnings}");
     assert!(warnings.contains("discovery.kubernetes.local selects one node"), "{warnings}");
 }
+
+#[test]
+fn sizing_warns_about_every_block_that_it_replaces() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("config.alloy");
+    let text = r#"
+        prometheus.operator.servicemonitors "all" { forward_to = [] }
+        prometheus.exporter.redis "cache" { redis_addr = "production" }
+        otelcol.processor.k8sattributes "pods" {
+            output {}
+        }
+        discovery.dns "hosts" { names = ["production"] }
+    "#;
+    std::fs::write(&path, format!("{text}{JOB}")).unwrap();
+
+    for (fleet, particular) in [
+        (FleetSource::Kubernetes(KubernetesSize { nodes: 1, pods: 1, pod_series: 1 }), "discovery.dns.hosts"),
+        (FleetSource::Recorded(Recording::new(Vec::new()).into()), "metricRelabelings"),
+    ] {
+        let config = LoadTestSandbox(&FAMILIES).isolate_for_fleet(&path, &fleet, &[], dir.path()).unwrap();
+
+        let warnings = config.warnings.join("\n");
+        for expected in
+            [particular, "prometheus.exporter.redis.cache", "otelcol.processor.k8sattributes.pods"]
+        {
+            assert!(warnings.contains(expected), "{warnings}");
+        }
+    }
+}
