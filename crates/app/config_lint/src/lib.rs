@@ -4,12 +4,14 @@
 //! never an error, because configurations that load must keep loading. Lints read only the syntax tree and
 //! the registrations of the components, so they also apply inside modules and in an editor.
 
+mod collectors;
 mod corrections;
 mod environment;
 mod expressions;
 mod foreign_names;
 mod relabel;
 mod replica_label;
+mod stages;
 mod targets;
 mod time_layout;
 mod urls;
@@ -104,7 +106,9 @@ fn lint_module(body: &Body, warnings: &mut Vec<Diagnostic>) {
             "declare" | "foreach" | "template" => lint_module(&block.body, warnings),
             component => {
                 targets::lint(component, block, warnings);
+                collectors::lint(component, block, warnings);
                 warnings.extend(urls::lint_scheme(component, block));
+                urls::lint_otlp(component, block, warnings);
                 lint_block(component, block, warnings);
             }
         }
@@ -121,6 +125,7 @@ fn lint_block(component: &str, block: &Block, warnings: &mut Vec<Diagnostic>) {
             "rule" | "metric_relabel_config" | "write_relabel_config" => {
                 relabel::lint(component, nested, warnings)
             }
+            "stage.regex" => warnings.extend(stages::lint_regex(nested)),
             "stage.timestamp" => time_layout::lint(nested, warnings),
             "endpoint" => warnings.extend(urls::lint(component, nested)),
             _ => {}

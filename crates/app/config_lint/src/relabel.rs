@@ -16,6 +16,17 @@ const DISCOVERY_PREFIX: &str = "__meta_";
 /// Other labels that a scrape removes.
 const TARGET_ONLY_LABELS: [&str; 4] = ["__address__", "__metrics_path__", "__param_target", "__scheme__"];
 
+/// The labels whose values are names, which contain no comma.
+const NAME_LABELS: [&str; 7] = [
+    METRIC_NAME,
+    "__meta_kubernetes_namespace",
+    "__meta_kubernetes_node_name",
+    "__meta_kubernetes_pod_container_name",
+    "__meta_kubernetes_pod_container_port_name",
+    "__meta_kubernetes_pod_name",
+    "__meta_kubernetes_service_name",
+];
+
 /// Lints a relabeling rule of a component.
 pub(crate) fn lint(component: &str, rule: &Block, warnings: &mut Vec<Diagnostic>) {
     // Other components, such as `prometheus.aggregate`, have `rule` blocks of another kind.
@@ -26,7 +37,7 @@ pub(crate) fn lint(component: &str, rule: &Block, warnings: &mut Vec<Diagnostic>
 
     let body = &rule.body;
     warnings.extend(filter_without_input(rule, sees_samples));
-    warnings.extend(glob_pattern(body).or_else(|| spaced_alternatives(body)));
+    warnings.extend(comma_list(body).or_else(|| glob_pattern(body)).or_else(|| spaced_alternatives(body)));
     warnings.extend(backslash_reference(body));
     warnings.extend(["replacement", "target_label"].into_iter().filter_map(|name| unknown_group(body, name)));
 
@@ -101,11 +112,38 @@ pub(crate) fn removed_label(rule: &Body, label: &str, consequence: &str) -> Opti
         _ => return None,
     };
 
-    let (expr, regex) = string_attribute(rule, "regex")?;
+    // A list with commas has a warning of its own.
+    let (expr, regex) = string_attribute(rule, "regex").filter(|_| comma_list(rule).is_none())?;
     let is_match = model::re2::translate_anchored(&regex).ok()?.compile().ok()?.is_match(label);
     (is_match != keeps_matches).then(|| {
         warning(expr, format!("this rule removes `{label}`, and {consequence}")).with_help(Some(help))
     })
+}
+
+/// Warns about `a,b` on names, where the comma must match too.
+fn comma_list(body: &Body) -> Option<Diagnostic> {
+    let (expr, regex) = string_attribute(body, "regex")?;
+    let reads_name = matches!(&source_labels(body)[..], [(_, name)] if NAME_LABELS.contains(&name.as_str()));
+    let reads_label_names = matches!(action(body).as_deref(), Some("labeldrop" | "labelkeep"));
+    let matches_names = reads_label_names || reads_name && body.attribute("separator").is_none();
+    if !matches_names {
+        return None;
+    }
+
+    // A comma has other meanings in a character class or a repetition, and can be optional.
+    let names: Vec<&str> = regex.split(',').map(str::trim).collect();
+    let is_plain = |character: char| character.is_ascii_alphanumeric() || "_-:.*+|()".contains(character);
+    let is_name = |name: &&str| {
+        name.starts_with(|first: char| first.is_ascii_alphanumeric() || "_.(".contains(first))
+            && name.chars().all(is_plain)
+    };
+    let has_optional_group = regex.contains(")*");
+    if names.len() < 2 || !names.iter().all(is_name) || has_optional_group {
+        return None;
+    }
+
+    let message = "a comma does not separate alternatives in a regular expression, and names contain none";
+    Some(warning(expr, message).with_replacement(expr.span, Some(&quoted(&names.join("|")))))
 }
 
 /// Warns about `a | b` on metric names, where the spaces are part of the alternatives.

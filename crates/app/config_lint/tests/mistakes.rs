@@ -6,6 +6,7 @@
 #![allow(clippy::unwrap_used)] // a panic fails the test
 
 mod duplicates;
+mod pipelines;
 mod stateful;
 
 use std::fs;
@@ -145,6 +146,11 @@ fn wrong_forms_of_values() {
 #[test]
 fn valid_configurations_without_effect() {
     check_file("effects.txt", 14);
+}
+
+#[test]
+fn pipelines_that_lose_data_or_ignore_a_setting() {
+    check_file("pipelines.txt", 20);
 }
 
 #[test]

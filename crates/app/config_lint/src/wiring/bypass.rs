@@ -1,7 +1,7 @@
 //! Warns about data that is forwarded both to a filter and to the component behind it.
 
 use syntax::Diagnostic;
-use syntax::ast::{Attribute, Block, Expr, ExprKind};
+use syntax::ast::Block;
 
 use super::{Component, Module};
 use crate::{string_attribute, warning};
@@ -21,7 +21,7 @@ const COPYING_STAGES: [&str; 4] = ["stage.match", "stage.metrics", "stage.static
 
 pub(super) fn lint(module: &Module<'_>, warnings: &mut Vec<Diagnostic>) {
     for output in module.components.iter().flat_map(Component::outputs) {
-        let direct = receivers(module, output);
+        let direct = module.listed_receivers(output);
         if !(2..=Module::MAX_CHAIN).contains(&direct.len()) {
             continue;
         }
@@ -43,20 +43,6 @@ pub(super) fn lint(module: &Module<'_>, warnings: &mut Vec<Diagnostic>) {
     }
 }
 
-/// Returns the components in a literal list. Any other expression may select among its references.
-fn receivers<'m, 'a>(module: &'m Module<'a>, output: &'a Attribute) -> Vec<(&'a Expr, &'m Component<'a>)> {
-    let ExprKind::Array(items) = &output.value.kind else { return Vec::new() };
-
-    let plain = items.iter().filter(|item| item.dotted_name().is_some());
-    let resolved = plain.filter_map(|item| Some((item, module.resolve(syntax::references(item).first()?)?)));
-
-    // An argument or a custom component can stand for several receivers.
-    let families = ["loki.", "otelcol.", "prometheus.", "pyroscope."];
-    resolved
-        .filter(|(_, component)| families.iter().any(|family| component.name.starts_with(family)))
-        .collect()
-}
-
 /// Returns the IDs of the components that `first` reaches through filters and their outputs named `signal`.
 fn behind_filters<'m, 'a>(module: &'m Module<'a>, first: &'m Component<'a>, signal: &str) -> Vec<&'m str> {
     // An aggregation forwards what its rules do not match, unless an earlier filter has removed that.
@@ -67,7 +53,7 @@ fn behind_filters<'m, 'a>(module: &'m Module<'a>, first: &'m Component<'a>, sign
     while let Some(filter) = pending.pop().filter(|_| reached.len() < Module::MAX_CHAIN) {
         let outputs = filter.outputs().into_iter().filter(|output| *output.name.name == *signal);
 
-        for (_, next) in outputs.flat_map(|output| receivers(module, output)) {
+        for (_, next) in outputs.flat_map(|output| module.listed_receivers(output)) {
             reached.push(next.id.as_str());
             pending.extend(is_filter(next).then_some(next));
         }

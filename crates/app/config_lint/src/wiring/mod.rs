@@ -3,15 +3,22 @@
 mod bypass;
 mod clustering;
 mod discovery_labels;
+mod extracted_values;
+mod log_labels;
 mod rule_prefixes;
+mod signals;
+mod special_labels;
 mod unused;
 
 use std::collections::{BTreeSet, HashMap};
 
-use syntax::ast::{Attribute, Block, Body, File};
+use syntax::ast::{Attribute, Block, Body, Expr, ExprKind, File};
 use syntax::{Diagnostic, Reference};
 
 use crate::{Deployment, Environment};
+
+/// The comment that also exempts a component from the detection of dead ends at run time.
+const ALLOW_NO_OUTPUT: &str = "collector:allow-no-output";
 
 /// Returns the warnings for files that form one configuration.
 pub(crate) fn lint(files: &[&File], environment: Environment) -> Vec<Diagnostic> {
@@ -35,6 +42,9 @@ pub(crate) fn lint(files: &[&File], environment: Environment) -> Vec<Diagnostic>
         bypass::lint(&module, &mut warnings);
         rule_prefixes::lint(&module, &mut warnings);
         discovery_labels::lint(&module, &mut warnings);
+        special_labels::lint(&module, &mut warnings);
+        signals::lint(&module, files, &mut warnings);
+        extracted_values::lint(&module, &mut warnings);
         clustering::lint(&module, files, environment, &mut warnings);
     }
     warnings
@@ -135,6 +145,19 @@ impl<'a> Module<'a> {
     ) -> impl Iterator<Item = &'m Component<'a>> + use<'m, 'a> {
         let references = sender.outputs().into_iter().flat_map(|output| syntax::references(&output.value));
         references.filter_map(|reference| self.resolve(&reference))
+    }
+
+    /// Returns the components in a literal list. Any other expression may select among its references.
+    fn listed_receivers<'m>(&'m self, output: &'a Attribute) -> Vec<(&'a Expr, &'m Component<'a>)> {
+        let ExprKind::Array(items) = &output.value.kind else { return Vec::new() };
+
+        let plain = items.iter().filter(|item| item.dotted_name().is_some());
+        let resolved =
+            plain.filter_map(|item| Some((item, self.resolve(syntax::references(item).first()?)?)));
+
+        // An argument or a custom component can stand for several receivers.
+        let families = ["loki.", "otelcol.", "prometheus.", "pyroscope."];
+        resolved.filter(|(_, component)| component.is_one_of(&families)).collect()
     }
 
     /// Returns `start` and all components that it reaches through `attribute`, or `None` if any is unknown.

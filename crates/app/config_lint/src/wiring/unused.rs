@@ -5,10 +5,7 @@ use std::collections::HashSet;
 use syntax::Diagnostic;
 use syntax::ast::File;
 
-use super::{Component, Module};
-
-/// The comment that also exempts a component from the detection of dead ends at run time.
-const ALLOW_NO_OUTPUT: &str = "collector:allow-no-output";
+use super::{ALLOW_NO_OUTPUT, Component, Module};
 
 /// The names, or their prefixes, of the components that do nothing unless data is forwarded to them.
 const RECEIVERS: [&str; 21] = [
