@@ -475,6 +475,9 @@ impl<K: MonitorKind> Operator<K> {
             targets::describe_shortage(self.jobs.iter().map(|(name, job)| (job.missing_bytes(), name)))
         {
             setup.health().degraded(format!("{parts}, {shortage}"));
+        } else if !self.logged_errors.is_empty() {
+            // Unlike `invalid_monitors`, these exclude the monitors whose Secrets are still loading.
+            setup.health().degraded(parts);
         } else {
             setup.health().healthy(parts);
         }

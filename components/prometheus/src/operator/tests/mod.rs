@@ -435,6 +435,26 @@ async fn forbidden_monitor_does_not_affect_others() {
 }
 
 #[tokio::test]
+async fn monitor_that_cannot_be_applied_degrades_the_component_until_it_is_fixed() {
+    let server = shop_cluster(1).await;
+    let apply = |action: &str| {
+        let endpoint = json!({"port": "unused", "relabelings": [{"action": action, "regex": "a"}]});
+        server.apply(monitor(
+            "PodMonitor",
+            "web",
+            json!({"selector": {}, "podMetricsEndpoints": [endpoint]}),
+        ));
+    };
+
+    apply("unknown");
+    let harness = Harness::start::<PodMonitor>(&server, "");
+    until("the component is degraded", || harness.control.health().is_degraded).await;
+
+    apply("labeldrop");
+    until("the component has recovered", || !harness.control.health().is_degraded).await;
+}
+
+#[tokio::test]
 async fn targets_update_while_monitor_or_server_fails() {
     let server = shop_cluster(1).await;
     let endpoint = |extra: Value| {
