@@ -11,6 +11,9 @@ use super::Arguments;
 
 /// The exporters whose metrics differ from node to node.
 const HOST_SPECIFIC_EXPORTERS: [&str; 6] = ["cadvisor", "process", "self", "statsd", "unix", "windows"];
+/// The self-report of Grafana's k8s-monitoring chart. It serves a file that is the same on all nodes, so the
+/// chart scrapes only one of them on purpose.
+const CHART_SELF_REPORT: &str = "prometheus.exporter.unix.kubernetes_monitoring_telemetry";
 
 /// The affected exporters of one component.
 #[derive(Default)]
@@ -67,5 +70,21 @@ impl LocalExporters {
 fn local_exporter<'a>(target: &'a Labels, own_address: &str) -> Option<&'a str> {
     let id = target.get("__metrics_path__")?.strip_prefix("/api/v0/component/")?.strip_suffix("/metrics")?;
     let kind = id.rsplit('/').next()?.strip_prefix("prometheus.exporter.")?.split('.').next()?;
-    (target.get("__address__") == Some(own_address) && HOST_SPECIFIC_EXPORTERS.contains(&kind)).then_some(id)
+    let is_host_specific = HOST_SPECIFIC_EXPORTERS.contains(&kind) && id != CHART_SELF_REPORT;
+
+    (target.get("__address__") == Some(own_address) && is_host_specific).then_some(id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn self_report_of_the_monitoring_chart_is_not_host_specific() {
+        for (id, is_reported) in [("prometheus.exporter.unix.node", true), (CHART_SELF_REPORT, false)] {
+            let target = component::exporter::target(id, "prometheus.exporter.unix", "host", "own:1");
+
+            assert_eq!(local_exporter(&target.0, "own:1").is_some(), is_reported, "{id}");
+        }
+    }
 }

@@ -2,6 +2,7 @@
 //! destination on any other branch (`docs/development/adr/0059-dead-ends.md`).
 
 mod graph;
+mod opt_in;
 mod reading;
 mod senders;
 mod silence;

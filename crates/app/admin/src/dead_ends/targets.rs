@@ -2,6 +2,7 @@
 //! uses.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::Targets;
@@ -11,6 +12,7 @@ use runtime::{ComponentInfo, Controller};
 use syntax::FromValue as _;
 
 use super::graph::FlowGraph;
+use super::opt_in::awaits_opt_in;
 use super::{MIN_SILENCE, Reasons};
 use crate::topology;
 
@@ -67,7 +69,11 @@ impl TargetMonitor {
                 || now - search.at >= SEARCH_INTERVAL
         });
         let search = self.last_search.get_or_insert_with(|| {
-            let dead_ends = find_dead_ends(controller, components, blocked.clone());
+            // An unused opt-in job stays blocked in the search, so that it hides no other job's mistake.
+            let mut dead_ends = find_dead_ends(controller, components, blocked.clone());
+            dead_ends
+                .retain(|id| !relabel_arguments(controller, id).is_some_and(|found| awaits_opt_in(&found)));
+
             Search { at: now, config_hash, blocked, dead_ends }
         });
 
@@ -75,8 +81,12 @@ impl TargetMonitor {
     }
 }
 
+fn relabel_arguments(controller: &Controller, id: &str) -> Option<Arc<Relabel>> {
+    controller.arguments(id)?.as_any().downcast::<Relabel>().ok()
+}
+
 fn drops_all_targets(controller: &Controller, id: &str) -> bool {
-    let arguments = controller.arguments(id).and_then(|any| any.as_any().downcast::<Relabel>().ok());
+    let arguments = relabel_arguments(controller, id);
     let has_input = arguments.is_some_and(|arguments| !arguments.targets.0.is_empty());
 
     has_input && exported_targets(controller, id).is_some_and(|output| output.is_empty())

@@ -205,6 +205,28 @@ async fn target_filter_that_keeps_nothing_is_degraded_and_names_its_rule() {
 }
 
 #[tokio::test]
+async fn job_without_targets_is_healthy_only_if_they_have_not_opted_in() {
+    let annotation = |name: &str, value| keep(&format!("__meta_kubernetes_service_annotation_{name}"), value);
+    let jobs = [
+        ("monitoring_chart", annotation("k8s_grafana_com_scrape", "true")),
+        ("slow", annotation("prometheus_io_scrape_slow", "true")),
+        ("pushgateway", annotation("prometheus_io_probe", "pushgateway")),
+        ("switch", keep("__meta_kubernetes_service_label_metrics", "true")),
+        ("workload", keep("__meta_kubernetes_service_label_app", "typo")),
+        ("wrong_port", annotation("prometheus_io_scrape", "true") + &keep("__address__", "a:2")),
+    ];
+    let targets =
+        r#"[{ __address__ = "a:1", __meta_kubernetes_service_annotation_prometheus_io_scrape = "true" }]"#;
+    let config = jobs
+        .map(|(label, rules)| format!("discovery.relabel \"{label}\" {{\ntargets = {targets}\n{rules}}}\n"));
+    let mut observer = Observer::start(&config.concat()).await;
+
+    observer.run(30, &[]);
+
+    assert_eq!(observer.degraded(), ["discovery.relabel.workload", "discovery.relabel.wrong_port"]);
+}
+
+#[tokio::test]
 async fn empty_job_in_a_module_is_healthy_while_another_job_uses_the_discovery() {
     let module = format!(
         "declare \"job\" {{\nargument \"targets\" {{ }}\n{}}}\n\
