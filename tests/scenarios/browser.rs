@@ -162,19 +162,53 @@ async fn long_problem_list_is_truncated_with_a_count() {
     let dir = tempfile::tempdir().unwrap();
     let unreachable_scrape = |number| {
         format!(
-            "prometheus.scrape \"s{number}\" {{\ntargets = [{{ __address__ = \"127.0.0.1:1\" }}]\n\
+            "prometheus.scrape \"s{number}\" {{\n\
+             targets = [{{ __address__ = \"127.0.0.1:1\", instance = \"host-{number}\" }}]\n\
              forward_to = []\nscrape_interval = \"3s\"\nscrape_timeout = \"3s\"\n}}\n"
         )
     };
     let (_process, address) =
         crate::logs::start(dir.path(), "many", &(0..120).map(unreachable_scrape).collect::<String>());
     let page = async || get(&format!("http://{address}")).await.1;
-    wait_until("all components are unhealthy", TIMEOUT, async || {
-        page().await.starts_with("120 of 120 components are unhealthy")
+    wait_until("each target is a problem", TIMEOUT, async || {
+        page().await.lines().next().is_some_and(|headline| headline.ends_with("; 120 problems"))
     })
     .await;
     let page = page().await;
     assert!(page.contains("And 100 more problems") && page.contains("1 to 100 of 120"), "{page}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_graph_opens_on_the_failing_component() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(mut browser) = Browser::start().await else { return };
+    let step = |number: usize| {
+        let next = number + 1;
+        format!("prometheus.relabel \"r{number}\" {{ forward_to = [prometheus.relabel.r{next}.receiver] }}\n")
+    };
+    let end = r#"
+        prometheus.relabel "r50" { forward_to = [prometheus.remote_write.out.receiver] }
+        prometheus.remote_write "out" {
+            endpoint { url = "http://127.0.0.1:1/write" }
+        }
+        prometheus.exporter.self "own" { }
+        prometheus.scrape "own" {
+            targets         = prometheus.exporter.self.own.targets
+            forward_to      = [prometheus.relabel.r0.receiver]
+            scrape_interval = "1s"
+            scrape_timeout  = "1s"
+        }"#;
+    let (_process, address) =
+        crate::logs::start(dir.path(), "node", &((0..50).map(step).collect::<String>() + end));
+    wait_until("the receiver is named", TIMEOUT, async || {
+        get(&format!("http://{address}")).await.1.contains("Delivery to 127.0.0.1:1 is failing")
+    })
+    .await;
+
+    browser.open(&format!("http://{address}/graph")).await;
+
+    let is_in_view = "document.querySelector('.node.unhealthy')?.getBoundingClientRect().right < innerWidth";
+    browser.wait_until("the writer is in view", is_in_view).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

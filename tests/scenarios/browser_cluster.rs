@@ -111,7 +111,7 @@ async fn any_node_shows_whole_cluster_and_names_missing_nodes() {
 
     browser.open(&url).await;
     let page_contains = |text: &str| format!("document.querySelector('main').innerText.includes('{text}')");
-    for text in ["All components are healthy", "samples/s", "log entries/s", "spans/s"] {
+    for text in ["; no problems", "samples/s", "log entries/s", "spans/s"] {
         browser.wait_until(text, &page_contains(text)).await;
     }
     targets.set_down(7, true);

@@ -35,6 +35,7 @@ pub use api::flows::Flows;
 pub use api::history::History;
 pub use api::history::timeline;
 pub use api::metrics::{Metrics, encode_metrics};
+pub use api::overview::report as overview;
 pub use api::ownership::compare_zones;
 pub use api::peer_query::PEER_QUERY_TIMEOUT;
 pub use api::rates::Rates;
@@ -208,6 +209,7 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/cluster/dead-letters", get(dead_letters::list))
         .route("/api/v1/cluster/dead-letters/replay", axum::routing::post(dead_letters::replay))
         .route("/api/v1/cluster/flows", get(flows::list))
+        .route("/api/v1/cluster/overview", get(api::overview::get))
         .route("/api/v1/cluster/history", get(api::history::list))
         .route("/api/v1/cluster/scale", get(scale::get_scale))
         .route("/api/v1/cluster/simulate", get(simulate::simulate))

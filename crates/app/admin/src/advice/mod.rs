@@ -16,6 +16,21 @@ pub(crate) const DEAD_END: &str = "The data of a source ends at this component, 
 pub(crate) const DUPLICATE_SCRAPE: &str = "Add clustering { enabled = true } to the component. If the target \
      is local to each node, give it an instance label that names the node instead.";
 
+/// The response of Mimir, Loki, Tempo and Pyroscope to a request without a tenant. Its status is 401.
+const MISSING_TENANT_RESPONSE: &str = "no org id";
+
+/// Returns the advice for an error whose message may quote a server's response.
+pub(crate) fn for_error(kind: ErrorKind, message: &str) -> Option<&'static str> {
+    if message.contains(MISSING_TENANT_RESPONSE) {
+        return Some(
+            "The request names no tenant. Add X-Scope-OrgID to headers, or set tenant_id if the component \
+             has that argument.",
+        );
+    }
+
+    for_kind(kind)
+}
+
 /// Returns the advice for a scrape failure.
 pub(crate) const fn for_scrape(kind: FailureKind) -> Option<&'static str> {
     let advice = match kind {
@@ -99,6 +114,14 @@ pub(crate) const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn missing_tenant_is_not_blamed_on_the_credentials() {
+        let kind = ErrorKind::Unauthorized;
+
+        assert!(for_error(kind, "status 401: no org id").unwrap().contains("X-Scope-OrgID"));
+        assert_eq!(for_error(kind, "status 401: invalid token"), for_kind(kind));
+    }
 
     #[test]
     fn target_advice_falls_back_to_the_general_advice() {

@@ -112,6 +112,16 @@ pub(crate) struct EndpointStatus {
     pub message: String,
 }
 
+impl EndpointStatus {
+    /// The receiver's host and port. Some writers report them without a scheme, which a URL parser rejects.
+    pub fn host(&self) -> &str {
+        let location = self.url.split_once("://").map_or(self.url.as_str(), |(_, location)| location);
+        let authority = location.split(['/', '?']).find(|part| !part.is_empty()).unwrap_or(location);
+
+        authority.rsplit_once('@').map_or(authority, |(_, host)| host)
+    }
+}
+
 /// Registers the handler for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let (controller, flows, data) = (api.controller.clone(), api.flows.clone(), api.data_runtime.clone());

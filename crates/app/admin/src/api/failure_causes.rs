@@ -1,5 +1,7 @@
 //! Groups the failing targets of a component by their reason, so that each reason gets its own advice.
 
+use std::collections::BTreeSet;
+
 use scrape::{Target, TargetStatus};
 use serde::{Deserialize, Serialize};
 
@@ -8,12 +10,19 @@ use crate::api::listing;
 
 /// The number of reasons that are kept for a component. The targets page lists all of them.
 const MAX_CAUSES: usize = 10;
+/// The number of targets that are named for a reason, which fits into a title.
+pub(crate) const MAX_NAMES: usize = 3;
+/// The length of a name. A target controls its own labels.
+const MAX_NAME_CHARS: usize = 100;
 
 /// One reason for which targets are down.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) struct FailureCause {
     /// The number of targets.
     pub targets: u64,
+    /// The first [`MAX_NAMES`] of their `instance` labels. Earlier releases do not report them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub names: BTreeSet<String>,
     /// The error of one of them, without its address.
     pub error: String,
     /// A remedy, if the error is recognized.
@@ -25,8 +34,14 @@ impl FailureCause {
     /// Returns the reason for which a target is down.
     pub fn of_target(target: &Target, status: &TargetStatus) -> Self {
         let advice = status.failure_kind.and_then(advice::for_scrape);
+
+        // The address may be that of a proxy, such as the API server or an exporter.
+        let name = target.labels.get("instance").unwrap_or_else(|| target.address());
+        let name: String = syntax::redact_urls(name).chars().take(MAX_NAME_CHARS).collect();
+
         Self {
             targets: 1,
+            names: BTreeSet::from([name]),
             error: listing::cause(&target.url, &status.last_error),
             advice: advice.map(str::to_owned),
         }
@@ -43,6 +58,12 @@ pub(crate) fn extend(causes: &mut Vec<FailureCause>, added: impl IntoIterator<It
     for cause in added {
         if let Some(known) = causes.iter_mut().find(|known| known.is_same(&cause)) {
             known.targets += cause.targets;
+
+            // Keeping the lowest names makes them the same in all jobs that scrape these targets.
+            known.names.extend(cause.names);
+            while known.names.len() > MAX_NAMES {
+                known.names.pop_last();
+            }
         } else if causes.len() < MAX_CAUSES {
             causes.push(cause);
         }
@@ -105,5 +126,6 @@ mod tests {
             summary,
             [(3, ""), (2, "The response is not"), (1, "The path does not e"), (1, "The target reports ")]
         );
+        assert_eq!(Vec::from_iter(&causes[0].names), ["e:1", "f:1", "g:1"]);
     }
 }

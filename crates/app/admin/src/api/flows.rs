@@ -15,8 +15,10 @@ use runtime::Controller;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use crate::api::backlog::Backlog;
 use crate::api::delivery::{self, EndpointStatus};
 use crate::api::peer_query;
+use crate::topology::{ItemKind, Topology};
 use crate::{Api, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
@@ -26,7 +28,7 @@ pub(crate) const STEP_SECONDS: u64 = 30;
 const MAX_STEPS: u64 = 60;
 /// How long the latest step is hidden, so that it includes nodes whose clock is slightly behind.
 const CLOCK_SKEW_GRACE: Duration = Duration::from_secs(2);
-/// A component may route each of these to different receivers, so the count per receiver is unknown.
+/// The kinds of items of OpenTelemetry components.
 pub(crate) const OTLP_ITEM_KINDS: [&str; 3] = ["spans", "data points", "log records"];
 /// A disk queue is reported if it will be full within this many seconds: one week.
 const FULL_WARNING_SECONDS: u64 = 7 * 24 * 3600;
@@ -41,8 +43,7 @@ pub(crate) struct Flow {
     pub came: u64,
     /// Accepted by destinations.
     pub sent: u64,
-    /// Dropped, merged or buffered by intermediate components. Negative if they released buffered items. Not
-    /// measured for OpenTelemetry items.
+    /// Dropped, merged or buffered by intermediate components. Negative if they released buffered items.
     pub left_out: i64,
     pub lost: u64,
     /// The part of `lost` that receivers may have stored. Earlier releases do not report it.
@@ -50,6 +51,9 @@ pub(crate) struct Flow {
     pub unconfirmed: u64,
     /// Queued at the end of the step.
     pub waiting: u64,
+    /// How long the oldest of those has waited. Earlier releases do not report it.
+    #[serde(default)]
+    pub age_seconds: u64,
 }
 
 impl Flow {
@@ -60,6 +64,7 @@ impl Flow {
         self.lost += other.lost;
         self.unconfirmed += other.unconfirmed;
         self.waiting += other.waiting;
+        self.age_seconds = self.age_seconds.max(other.age_seconds);
     }
 }
 
@@ -71,8 +76,10 @@ type CounterKey = (String, String);
 /// A component's position in the pipeline.
 struct PipelineLink {
     has_receiver: bool,
-    /// The components that it forwards to.
-    receivers: Vec<String>,
+    /// Whether it forwards the kinds of items that it receives, and no others.
+    is_processor: bool,
+    /// The components that it forwards each kind of item to.
+    receivers: Vec<(ItemKind, String)>,
 }
 
 /// A cloneable handle to the flow history.
@@ -86,6 +93,8 @@ struct FlowHistory {
     last_totals: HashMap<CounterKey, u64>,
     /// Bytes on disk at the end of each of the last steps, the newest last.
     disk_usage: VecDeque<HashMap<CounterKey, u64>>,
+    /// The pending items of each endpoint.
+    backlogs: HashMap<CounterKey, Backlog>,
 }
 
 impl Flows {
@@ -106,15 +115,26 @@ impl Flows {
     }
 
     fn record(&self, step_number: u64, controller: &Controller) {
-        let links = controller.components().into_iter();
-        let links = links.map(|component| {
-            (
-                component.id,
-                PipelineLink { has_receiver: component.has_receiver, receivers: component.receivers },
-            )
-        });
+        let components = controller.components();
+        let topology = Topology::read(controller, &components);
+        let sent = controller.sent();
+
+        let mut links = HashMap::new();
+        for component in components {
+            let is_processor = component.name.starts_with("otelcol.processor.");
+            let link =
+                PipelineLink { has_receiver: component.has_receiver, is_processor, receivers: Vec::new() };
+            links.insert(component.id, link);
+        }
+        for (id, totals) in &sent {
+            let Some(link) = links.get_mut(id) else { continue };
+            for &(kind, _) in totals {
+                link.receivers.extend(topology.receivers(id, kind).map(|to| (kind, to.to_owned())));
+            }
+        }
+
         let endpoints = delivery::local_endpoints(controller, self);
-        self.0.lock().record(step_number, &links.collect(), &controller.sent(), &endpoints);
+        self.0.lock().record(step_number, &links, &sent, &endpoints);
     }
 
     /// Estimates the seconds until an endpoint's disk queue is full at its current growth rate.
@@ -167,7 +187,8 @@ impl FlowHistory {
             .collect();
         let mut received = HashMap::<(&str, &str), u64>::new();
         for (id, kind, count) in &forwarded {
-            for to in links.get(*id).into_iter().flat_map(|link| &link.receivers) {
+            let routes = links.get(*id).into_iter().flat_map(|link| &link.receivers);
+            for (_, to) in routes.filter(|(routed, _)| routed == kind) {
                 *received.entry((to, kind)).or_default() += count;
             }
         }
@@ -175,22 +196,40 @@ impl FlowHistory {
             let flow = flows.entry(kind.to_owned()).or_default();
             if links.get(id).is_none_or(|link| !link.has_receiver) {
                 flow.came += count;
-            } else if !OTLP_ITEM_KINDS.contains(&kind)
-                && let Some(received) = received.get(&(id, kind))
-            {
-                flow.left_out += *received as i64 - count as i64;
+            } else if let Some(received) = received.remove(&(id, kind)) {
+                flow.left_out += received as i64 - count as i64;
             }
         }
+
+        // A processor that has dropped all items of a kind has no count for it.
+        for ((id, kind), count) in received {
+            if links.get(id).is_some_and(|link| link.is_processor) {
+                flows.entry(kind.to_owned()).or_default().left_out += count as i64;
+            }
+        }
+
         let mut disk_usage = HashMap::new();
+        let mut previous_backlogs = std::mem::take(&mut self.backlogs);
         for endpoint in endpoints {
             let owner = format!("{} {}", endpoint.component, endpoint.name);
             let flow = flows.entry(endpoint.items.to_owned()).or_default();
             // In-flight items count as sent until they fail, so this total can decrease.
-            flow.sent += delta(&owner, "sent", endpoint.sent_samples, |before| before / 2);
-            flow.lost += delta(&owner, "lost", endpoint.lost_samples, |before| before);
+            let sent = delta(&owner, "sent", endpoint.sent_samples, |before| before / 2);
+            let lost = delta(&owner, "lost", endpoint.lost_samples, |before| before);
+            flow.sent += sent;
+            flow.lost += lost;
             flow.unconfirmed += delta(&owner, "unconfirmed", endpoint.unconfirmed_samples, |before| before);
             flow.waiting += endpoint.waiting_samples;
-            disk_usage.insert((endpoint.component.clone(), endpoint.name.clone()), endpoint.disk_bytes);
+
+            let key = (endpoint.component.clone(), endpoint.name.clone());
+            let mut backlog = previous_backlogs.remove(&key).unwrap_or_default();
+            let age = backlog.advance(step_number, sent + lost, endpoint.waiting_samples) * STEP_SECONDS;
+            // The lag covers a backlog from before a restart. Without a backlog, it is a scrape interval.
+            let lag = endpoint.behind_seconds.filter(|_| age > 0).unwrap_or_default();
+            flow.age_seconds = flow.age_seconds.max(age).max(lag);
+
+            self.backlogs.insert(key.clone(), backlog);
+            disk_usage.insert(key, endpoint.disk_bytes);
         }
         self.disk_usage.push_back(disk_usage);
         self.disk_usage.drain(..self.disk_usage.len().saturating_sub(TREND_STEPS));
@@ -262,6 +301,8 @@ pub(crate) struct FlowSummary {
     pub history: Vec<u64>,
     /// Queued at the end of the last step.
     pub pending: u64,
+    /// How long the oldest of those had waited.
+    pub age_seconds: u64,
     /// The total over all steps.
     pub dropped: u64,
     pub lost: u64,
@@ -283,6 +324,7 @@ impl FlowSummary {
             sent: per_second(|flow| flow.sent),
             history: steps.values().map(|flow| flow.sent).collect(),
             pending: last.waiting,
+            age_seconds: last.age_seconds,
             dropped: steps.values().map(|flow| flow.left_out).sum::<i64>().max(0) as u64,
             lost: steps.values().map(|flow| flow.lost).sum(),
             unconfirmed: steps.values().map(|flow| flow.unconfirmed).sum(),
@@ -296,7 +338,8 @@ mod tests {
 
     fn links() -> HashMap<String, PipelineLink> {
         let link = |(from, to, has_receiver): (&str, &str, bool)| {
-            (from.to_owned(), PipelineLink { has_receiver, receivers: vec![to.to_owned()] })
+            let receivers = vec![("samples", to.to_owned())];
+            (from.to_owned(), PipelineLink { has_receiver, is_processor: has_receiver, receivers })
         };
         [("scrape", "relabel", false), ("relabel", "write", true)].map(link).into()
     }
@@ -330,11 +373,19 @@ mod tests {
         let steps = &history.steps["samples"];
         assert_eq!(
             steps[&100],
-            Flow { came: 1000, sent: 700, left_out: 200, lost: 3, unconfirmed: 2, waiting: 100 }
+            Flow {
+                came: 1000,
+                sent: 700,
+                left_out: 200,
+                lost: 3,
+                unconfirmed: 2,
+                waiting: 100,
+                age_seconds: 0
+            }
         );
         assert_eq!(
             steps[&101],
-            Flow { came: 600, sent: 600, left_out: 100, lost: 0, unconfirmed: 0, waiting: 0 }
+            Flow { came: 600, sent: 600, left_out: 100, lost: 0, unconfirmed: 0, waiting: 0, age_seconds: 0 }
         );
         let summary = FlowSummary::from_steps(steps).unwrap();
         assert_eq!((summary.received, summary.dropped, summary.lost), (1600.0 / 60.0, 300, 3));
@@ -345,6 +396,15 @@ mod tests {
         assert_eq!((steps[&102].came, steps[&102].sent, steps[&103].sent), (50, 0, 10));
         history.record(100 + MAX_STEPS, &links(), &sent(50, 50), &[]);
         assert!(!history.steps["samples"].contains_key(&100) && history.steps["samples"].contains_key(&101));
+    }
+
+    #[test]
+    fn processor_that_never_forwards_drops_its_input() {
+        let mut history = FlowHistory::default();
+
+        history.record(1, &links(), &sent(1000, 0)[..1], &[]);
+
+        assert_eq!(history.steps["samples"][&1].left_out, 1000);
     }
 
     #[test]

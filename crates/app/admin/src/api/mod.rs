@@ -1,5 +1,6 @@
 //! The handlers of the HTTP API, and the peer requests that collect their data from the cluster.
 
+mod backlog;
 pub(crate) mod cardinality;
 pub(crate) mod components;
 pub(crate) mod configuration;
@@ -21,6 +22,7 @@ pub(crate) mod metrics;
 pub(crate) mod moves;
 pub(crate) mod nodes;
 pub(crate) mod origin;
+pub(crate) mod overview;
 pub(crate) mod ownership;
 pub(crate) mod peer_query;
 pub(crate) mod playground;

@@ -128,6 +128,12 @@ fn decode_responses<T: DeserializeOwned>(
     (responses, warnings)
 }
 
+/// Returns the node that a warning is about.
+pub(crate) fn node_of_warning(warning: &str) -> &str {
+    let message = warning.trim_start_matches(PARTIAL_PREFIX);
+    message.split_once(" did not report ").map_or(message, |(node, _)| node)
+}
+
 /// The nodes that receive a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Recipients {

@@ -1,42 +1,41 @@
 //! `/api/v1/problems`: this node's problems, most severe first. With `?scope=cluster`, those of all nodes.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
-use std::time::{Duration, SystemTime};
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::time::SystemTime;
 
 use axum::Json;
 use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
-use component::{EndpointCondition, HealthCause, HealthState};
+use component::{EndpointCondition, EndpointFailure, HealthCause, HealthState};
 use runtime::ComponentInfo;
 use scrape::{Health, PoolTargets};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::api::delivery::{self, EndpointStatus};
 use crate::api::failure_causes::{self, FailureCause};
-use crate::api::{delivery, peer_query};
+use crate::api::overview::report::Severity;
+use crate::api::peer_query;
 use crate::ui::number;
 use crate::{Api, advice, bad_request, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "problems";
 
-/// The summaries of the problems for which the UI has a page. They also identify them across nodes.
+// The summaries that the overview distinguishes. They also identify a problem across nodes and releases.
 pub(crate) const DEAD_END: &str = "A pipeline sends nothing";
 pub(crate) const DIFFERENT_CONFIGURATIONS: &str = "Some nodes have a different configuration";
+pub(crate) const UNHEALTHY: &str = "A component is unhealthy";
+pub(crate) const DEGRADED: &str = "A component is degraded";
+pub(crate) const EXITED: &str = "A component has exited";
+pub(crate) const DELIVERY_FAILING: &str = "Delivery to an endpoint is failing";
+pub(crate) const REJECTED: &str = "A receiver rejects data";
+const MEMORY_SHORTAGE: &str = "There is not enough memory";
 /// The summary of the problem that leads the list, because data is being lost while the rest looks normal.
-const LARGE_SHARE_REJECTED: &str = "A receiver rejects a large share of the data";
-
-/// The severity of a problem.
-#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Severity {
-    /// Something has failed.
-    Unhealthy,
-    /// Something works only partly.
-    Degraded,
-}
+pub(crate) const LARGE_SHARE_REJECTED: &str = "A receiver rejects a large share of the data";
 
 /// A failure or degradation.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -52,6 +51,9 @@ pub(crate) struct Problem {
     /// The distinct reasons for which those targets are down, the most common first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub causes: Vec<FailureCause>,
+    /// For a writer: the hosts of the failing endpoints.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub receivers: BTreeSet<String>,
     /// The original error message.
     pub error: String,
     /// For a writer: the items queued, and those lost since it started.
@@ -83,8 +85,11 @@ pub(crate) struct ProblemsQuery {
 }
 
 impl Problem {
-    pub fn since(&self) -> Option<SystemTime> {
-        Some(SystemTime::UNIX_EPOCH + Duration::from_millis(self.since_ms?))
+    /// Whether the overview folds it. A degradation that is known to lose data is not a warning.
+    pub fn is_warning(&self) -> bool {
+        let loses_data =
+            self.down.is_some() || [DEAD_END, REJECTED, MEMORY_SHORTAGE].contains(&self.what.as_str());
+        self.state == Severity::Degraded && !loses_data
     }
 
     /// Identifies the problem across nodes.
@@ -96,28 +101,39 @@ impl Problem {
     fn set_down_count(&mut self, (down, total): (u64, u64)) {
         self.down = Some((down, total));
         self.state = if down == total { Severity::Unhealthy } else { Severity::Degraded };
-        self.what = match (down, total) {
-            (1, 1) => "The only target is down".to_owned(),
-            _ if down == total => format!("All {} targets are down", number(total)),
-            (1, _) => format!("1 of {} targets is down", number(total)),
-            _ => format!("{} of {} targets are down", number(down), number(total)),
-        };
+        self.what = describe_down((down, total));
     }
 
     /// Merges the same problem from another node.
     fn merge(&mut self, other: Self) {
+        self.add_totals(&other);
         if self.nodes.is_empty() {
             (self.error, self.advice) = (other.error, other.advice);
         }
         self.nodes.extend(other.nodes);
+        self.receivers.extend(other.receivers);
         failure_causes::extend(&mut self.causes, other.causes);
         if let (Some(local), Some(remote)) = (self.down, other.down) {
             self.set_down_count((local.0 + remote.0, local.1 + remote.1));
         }
+    }
+
+    /// Adds the queue statistics of another problem, and keeps the earlier start.
+    pub fn add_totals(&mut self, other: &Self) {
         (self.waiting, self.lost) = (sum(self.waiting, other.waiting), sum(self.lost, other.lost));
         self.unconfirmed = sum(self.unconfirmed, other.unconfirmed);
         self.disk_full_in = self.disk_full_in.into_iter().chain(other.disk_full_in).min();
         self.since_ms = self.since_ms.into_iter().chain(other.since_ms).min();
+    }
+}
+
+/// Describes the number of failing targets and the total.
+pub(crate) fn describe_down((down, total): (u64, u64)) -> String {
+    match (down, total) {
+        (1, 1) => "The only target is down".to_owned(),
+        _ if down == total => format!("All {} targets are down", number(total)),
+        (1, _) => format!("1 of {} targets is down", number(total)),
+        _ => format!("{} of {} targets are down", number(down), number(total)),
     }
 }
 
@@ -233,6 +249,8 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     problems.retain(|problem| !problem.nodes.is_empty());
     let down: HashSet<String> = problems.iter().filter_map(|problem| problem.component.clone()).collect();
     let components = api.controller.components();
+    // Gathering the writers' metrics is slow, and every page counts the problems.
+    let endpoints = LazyCell::new(|| delivery::local_endpoints(&api.controller, &api.flows));
     for ComponentInfo { id, health, .. } in &components {
         let message = &health.message;
         // Skip a module that only repeats the message of one of its components.
@@ -244,7 +262,7 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
                 continue;
             }
             HealthState::Unhealthy => summarize_unhealthy(&health.cause),
-            HealthState::Exited => (Severity::Unhealthy, "A component has exited"),
+            HealthState::Exited => (Severity::Unhealthy, EXITED),
             _ if health.is_degraded && api.dead_ends.contains(id) => {
                 problems.push(dead_end_problem(api, id, health));
                 continue;
@@ -252,14 +270,17 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
             _ if health.is_degraded
                 && (!down.contains(id) || memory::budget().restriction_of(id).is_some()) =>
             {
-                (Severity::Degraded, "A component is degraded")
+                (Severity::Degraded, DEGRADED)
             }
             _ => continue,
         };
 
-        let base = problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since));
-        let advice = advice::for_kind(health.error_kind).map(str::to_owned);
-        problems.push(Problem { advice, ..base });
+        let mut found = problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since));
+        found.advice = advice::for_error(health.error_kind, message).map(str::to_owned);
+        if let HealthCause::Endpoints(failures) = &health.cause {
+            name_receivers(&mut found, failures, &endpoints);
+        }
+        problems.push(found);
     }
     problems.extend(duplicate_scrapes(api));
     problems.extend(config_problem(api));
@@ -269,19 +290,37 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     problems
 }
 
+/// Identifies a writer's failing endpoints by their hosts, because their default names are hashes.
+fn name_receivers(problem: &mut Problem, failures: &[EndpointFailure], endpoints: &[EndpointStatus]) {
+    let mut errors = Vec::new();
+
+    for EndpointFailure { name, error, .. } in failures {
+        let mut own =
+            endpoints.iter().filter(|endpoint| problem.component.as_ref() == Some(&endpoint.component));
+        let host = own.find(|endpoint| endpoint.name == *name).map_or(name.as_str(), EndpointStatus::host);
+
+        errors.push(if error.contains(host) { error.clone() } else { format!("{host}: {error}") });
+        problem.receivers.insert(host.to_owned());
+    }
+
+    // An OpenTelemetry exporter has the same error for each signal.
+    errors.dedup();
+    if !errors.is_empty() {
+        problem.error = errors.join("; ");
+    }
+}
+
 /// Returns the severity and the summary for an unhealthy component.
 fn summarize_unhealthy(cause: &HealthCause) -> (Severity, &'static str) {
     let HealthCause::Endpoints(failures) = cause else {
-        return (Severity::Unhealthy, "A component is unhealthy");
+        return (Severity::Unhealthy, UNHEALTHY);
     };
 
     match failures.iter().map(|failure| failure.condition).max() {
-        Some(EndpointCondition::Rejecting) => (Severity::Degraded, "A receiver rejects data"),
+        Some(EndpointCondition::Rejecting) => (Severity::Degraded, REJECTED),
         Some(EndpointCondition::RateLimited) => (Severity::Degraded, "The send rate limit causes a backlog"),
         Some(EndpointCondition::RejectingLargeShare) => (Severity::Unhealthy, LARGE_SHARE_REJECTED),
-        Some(EndpointCondition::Failing) | None => {
-            (Severity::Unhealthy, "Delivery to an endpoint is failing")
-        }
+        Some(EndpointCondition::Failing) | None => (Severity::Unhealthy, DELIVERY_FAILING),
     }
 }
 
@@ -365,6 +404,7 @@ fn problem(
         what: what.to_owned(),
         down: None,
         causes: Vec::new(),
+        receivers: BTreeSet::new(),
         waiting: None,
         lost: None,
         unconfirmed: None,
@@ -390,8 +430,7 @@ fn cluster_problem(api: &Api) -> Option<Problem> {
 /// Reports that the node sheds load, and what holds its memory.
 fn memory_problem(api: &Api) -> Option<Problem> {
     let budget = Some(memory::budget()).filter(|budget| budget.is_short())?;
-    let base =
-        problem(api, Severity::Degraded, None, "There is not enough memory", budget.describe_usage(), None);
+    let base = problem(api, Severity::Degraded, None, MEMORY_SHORTAGE, budget.describe_usage(), None);
 
     Some(Problem { advice: Some(advice::MEMORY.to_owned()), ..base })
 }
@@ -429,6 +468,7 @@ mod tests {
             what: what.to_owned(),
             down: None,
             causes: Vec::new(),
+            receivers: BTreeSet::new(),
             error: node.to_owned(),
             waiting: None,
             lost: None,
@@ -457,13 +497,29 @@ mod tests {
     #[test]
     fn large_rejected_share_precedes_newer_failures() {
         let condition = EndpointCondition::RejectingLargeShare;
-        let failure = component::EndpointFailure { condition, ..component::EndpointFailure::new("a", "no") };
+        let failure = EndpointFailure { condition, ..EndpointFailure::new("a", "no") };
         let (state, what) = summarize_unhealthy(&HealthCause::Endpoints(vec![failure]));
 
         let mut all =
             [problem_on("a", "newer", Some(9)), Problem { state, ..problem_on("a", what, Some(1)) }];
         sort(&mut all);
         assert_eq!((&*all[0].what, all[0].state), (LARGE_SHARE_REJECTED, Severity::Unhealthy));
+    }
+
+    #[test]
+    fn failing_endpoint_is_named_by_its_host() {
+        let endpoint = EndpointStatus {
+            component: "loki.write.a".to_owned(),
+            name: "381116".to_owned(),
+            url: "https://user:xxxxx@loki:3100/push?a=b".to_owned(),
+            ..EndpointStatus::default()
+        };
+        let mut problem = problem_on("a", DELIVERY_FAILING, None);
+
+        name_receivers(&mut problem, &[EndpointFailure::new("381116", "status 503")], &[endpoint]);
+
+        assert_eq!(problem.error, "loki:3100: status 503");
+        assert_eq!(Vec::from_iter(problem.receivers), ["loki:3100"]);
     }
 
     #[test]

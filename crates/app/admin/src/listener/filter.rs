@@ -196,6 +196,11 @@ mod tests {
     }
 
     #[test]
+    fn overview_route_is_protected_with_the_problems() {
+        assert!(protecting(&["/api/v1/problems"]).protects("/api/v1/cluster/overview", ""));
+    }
+
+    #[test]
     fn page_is_open_if_it_is_exempt_together_with_the_api() {
         assert!(!exempting(&["/api", "/targets"]).protects("/targets", ""));
         assert!(!exempting(&["/collector"]).protects("/collector/targets", "/collector"));

@@ -35,10 +35,15 @@ const DELIVERY: &[&str] = &["/api/v1/cluster/delivery"];
 const DEAD_LETTERS: &[&str] = &["/api/v1/cluster/dead-letters"];
 const FLOWS: &[&str] = &["/api/v1/cluster/flows"];
 const HISTORY: &[&str] = &["/api/v1/cluster/history"];
+const OVERVIEW_ROUTE: &str = "/api/v1/cluster/overview";
+const OVERVIEW: &[&str] = &[OVERVIEW_ROUTE];
+
+/// The data that [`OVERVIEW_ROUTE`] combines. Filters that predate that route protect it too.
+const OVERVIEW_DATA: &[&[&str]] = &[PROBLEMS, FLOWS, NODES];
 
 /// The data of each page, by the first segment of its path.
 const PAGES: [(&str, &[&[&str]]); 15] = [
-    ("", &[COMPONENTS, PROBLEMS, RATES, FLOWS, DELIVERY, DEAD_LETTERS, HISTORY, NODES]),
+    ("", &[COMPONENTS, PROBLEMS, RATES, FLOWS, DELIVERY, DEAD_LETTERS, HISTORY, NODES, OVERVIEW]),
     ("cardinality", &[SERIES]),
     ("cluster", &[NODES, BALANCE]),
     ("clustering", &[NODES, BALANCE]),
@@ -59,10 +64,13 @@ const PAGES: [(&str, &[&[&str]]); 15] = [
 ];
 
 /// Returns the API routes with the data of the page at `route`, a path below the UI path prefix. Returns
-/// none for a path that is not a page.
+/// none for a path that is neither a page nor the overview's route.
 pub(super) fn api_routes_of(route: &str) -> impl Iterator<Item = &'static str> {
     let name = route.trim_start_matches('/').split('/').next().unwrap_or_default();
-    let data = PAGES.iter().find(|(page, _)| *page == name).map_or(&[][..], |(_, data)| *data);
+    let data = match route {
+        OVERVIEW_ROUTE => OVERVIEW_DATA,
+        _ => PAGES.iter().find(|(page, _)| *page == name).map_or(&[][..], |(_, data)| *data),
+    };
 
     data.iter().copied().flatten().copied()
 }

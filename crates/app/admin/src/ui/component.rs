@@ -13,6 +13,7 @@ use super::{
 };
 use crate::Api;
 use crate::api::listing::{self, TargetFilter};
+use crate::api::overview::findings::by_cause;
 use crate::api::playground::InputKind;
 use crate::api::problems;
 use self_telemetry::logging::LogEntry;
@@ -83,7 +84,7 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
     let parts = vec![
         summary(api, &component, affects_this_node, &entries),
         Part::Notes(partial_data_notes(warnings)),
-        overview::problem_list(api, &problems),
+        super::findings::problem_list(api, &by_cause(&problems)),
         Part::Split([left, right]),
     ];
     Some(Page { title: id.to_owned(), parts })

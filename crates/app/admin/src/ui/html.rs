@@ -21,7 +21,7 @@ pub struct PageFrame<'a> {
     pub footer: Vec<Line>,
     /// The command that fetches the page as text.
     pub command: String,
-    /// The numbers of failures and of warnings.
+    /// The numbers of problems and of warnings.
     pub problem_counts: (usize, usize),
     /// The base name of the style sheet and script.
     pub assets: &'a str,
@@ -108,6 +108,7 @@ pub fn regions(page: &Page, frame: &PageFrame<'_>) -> Vec<(&'static str, String)
         let id = match part {
             Part::Summary { .. } => "answer",
             Part::Problems(..) => "problems",
+            Part::Warnings(..) => "warnings",
             Part::Notes(_) => "notes",
             Part::Pages(_) => "pages",
             Part::Table(table) => table.id,
@@ -135,7 +136,7 @@ fn health(frame: &PageFrame<'_>) -> String {
     let mut out =
         format!("<p id=\"health\" data-live data-failures=\"{failures}\"><a href=\"{}/\">", frame.base);
     for (state, number, noun) in
-        [(State::Unhealthy, failures, "failure"), (State::Degraded, warnings, "warning")]
+        [(State::Unhealthy, failures, "problem"), (State::Degraded, warnings, "warning")]
     {
         if number > 0 {
             let plural_suffix = if number == 1 { "" } else { "s" };
@@ -280,13 +281,12 @@ impl HtmlWriter<'_> {
             }
             Part::Problems(problems, omitted) => {
                 out.push_str("<ol class=\"problems\" id=\"problems\" data-live>");
-                problems.iter().for_each(|problem| self.problem(problem, out));
-                if *omitted > 0 {
-                    let (all, omitted) = (self.href(ALL_PROBLEMS), count(*omitted, "more problem"));
-                    let _ =
-                        write!(out, "<li class=\"warning\"><p>And <a href=\"{all}\">{omitted}</a>.</p></li>");
-                }
+                self.problems(problems, *omitted, out);
                 write!(out, "</ol>")
+            }
+            Part::Warnings(warnings, omitted) => {
+                self.warnings(warnings, *omitted, out);
+                Ok(())
             }
             Part::Section(title, parts) => {
                 let _ = write!(out, "<section><h2>{title}</h2>");
@@ -352,6 +352,32 @@ impl HtmlWriter<'_> {
                 Escaped(focus)
             ),
         };
+    }
+
+    fn problems(&self, problems: &[ProblemView], omitted: usize, out: &mut String) {
+        problems.iter().for_each(|problem| self.problem(problem, out));
+
+        if omitted > 0 {
+            let (all, omitted) = (self.href(ALL_PROBLEMS), count(omitted, "more problem"));
+            let _ = write!(out, "<li class=\"warning\"><p>And <a href=\"{all}\">{omitted}</a>.</p></li>");
+        }
+    }
+
+    fn warnings(&self, warnings: &[ProblemView], omitted: usize, out: &mut String) {
+        // An empty list is hidden rather than omitted, so that a live update can fill it.
+        let hidden = if warnings.is_empty() { " hidden" } else { "" };
+        let titles: Vec<&str> = warnings.iter().map(|warning| warning.title.as_str()).collect();
+
+        let _ = write!(
+            out,
+            "<details id=\"warnings\" data-live{hidden}><summary>{}{} <span class=\"soft\">{}</span></summary>\
+             <ol class=\"problems\">",
+            state_icon(State::Degraded),
+            count(warnings.len() + omitted, "warning"),
+            Escaped(&titles.join(" · "))
+        );
+        self.problems(warnings, omitted, out);
+        out.push_str("</ol></details>");
     }
 
     fn problem(&self, problem: &ProblemView, out: &mut String) {

@@ -10,6 +10,7 @@ mod configuration;
 mod dead_letters;
 mod debug;
 mod explain;
+mod findings;
 mod graph;
 mod history;
 mod html;
@@ -22,6 +23,7 @@ mod prose;
 mod reference;
 mod resources;
 mod response;
+mod signals;
 #[cfg(test)]
 mod size_tests;
 mod source;
@@ -49,8 +51,8 @@ use crate::VERSION;
 use crate::api::{peer_query, watch};
 use crate::{Api, respond_on_data_runtime};
 use html::PageFrame;
-pub(super) use page::number;
 use page::{Inline, Line, Page, Part, link};
+pub(super) use page::{count, format_duration, number};
 pub(super) use value::as_json as value_as_json;
 
 /// The content security policy: no external resources and no inline scripts.
@@ -342,7 +344,7 @@ fn frame<'a>(api: &'a Api, base: &'a str, path: &'a str, curl_command: String) -
         name: &api.name,
         footer,
         command: curl_command,
-        problem_counts: overview::problem_counts(api),
+        problem_counts: findings::local_counts(api),
         assets: &ASSETS,
     }
 }

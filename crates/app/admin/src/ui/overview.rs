@@ -1,102 +1,65 @@
-//! `/`: the overview, with current problems, throughput and components.
+//! `/`: the overview, with the flow of each signal, the problems and the components.
 
-use std::collections::{BTreeMap, HashSet};
-use std::time::{Duration, SystemTime};
+use std::collections::HashSet;
+use std::time::SystemTime;
 
 use runtime::ComponentInfo;
 
 use super::page::{
     self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text,
 };
+use super::signals::{self, lost_cell};
 use super::targets::pages;
-use super::{PageRequest, notices, partial_data_notes, playground, query};
+use super::{PageRequest, findings, notices, partial_data_notes};
+use crate::Api;
 use crate::api::delivery::{self, EndpointStatus};
-use crate::api::flows::{self, Flow, FlowSummary};
-use crate::api::playground::InputKind;
-use crate::api::problems::{self, Problem, Severity};
-use crate::api::rates::Rate;
-use crate::{Api, not_ready_reason};
+use crate::api::overview::report::Overview;
+use crate::api::{flows, overview};
 
-/// The maximum number of listed problems.
-const MAX_PROBLEMS: usize = 20;
-/// The maximum number of nodes listed for a problem.
-const MAX_NODES: usize = 5;
 /// Components on a page.
 const PAGE_SIZE: usize = 100;
 
-/// Returns the numbers of failures and of warnings on this node.
-pub(super) fn problem_counts(api: &Api) -> (usize, usize) {
-    let problems = problems::local_problems(api);
-    let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy).count();
-    (failures, problems.len() - failures)
-}
-
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let components = api.controller.components();
-    let ((problems, mut warnings), (flows, unresponsive), dead_letters, history) = tokio::join!(
-        problems::cluster_wide(api),
-        flows::cluster_wide(api),
+    let (overview, dead_letters, history) = tokio::join!(
+        overview::cluster_wide(api),
         super::dead_letters::section(api, None),
         super::history::section(api)
     );
-    // The same nodes usually miss both requests.
-    if warnings.is_empty() {
-        warnings = unresponsive;
-    }
-    let lost = super::cluster::lost(api);
-    let is_partial = !warnings.is_empty() || !lost.is_empty();
     let without_effect = [api.controller.lints(), api.controller.notices()].concat();
-    let summary = match not_ready_reason(api) {
-        Some(reason) => {
-            let details = vec![text(capitalize(&reason) + ".")];
-            Part::Summary { title: "This node is not ready".to_owned(), details }
-        }
-        None => {
-            let title = headline(components.len(), &problems, is_partial);
-            let mut details = vec![text(describe_workload(api))];
-            details.extend(notices::hint(&without_effect));
-            Part::Summary { title, details }
-        }
+
+    let mut details = vec![text(match &overview.not_ready {
+        Some(reason) => capitalize(reason) + ".",
+        None => describe_workload(api),
+    })];
+    details.extend(notices::hint(&without_effect));
+    let unreachable = overview.unreachable_nodes.iter().map(|node| node.message.clone()).collect();
+    let titles = match overview.nodes {
+        1 => ["Destinations", "Components"],
+        _ => ["Destinations of this node", "Components on this node"],
     };
-    let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
-    let titles = match nodes {
-        1 => ["Throughput", "Destinations", "Components"],
-        _ => ["Cluster throughput", "Destinations of this node", "Components on this node"],
-    };
+
     let mut left = vec![
-        summary,
-        Part::Notes(partial_data_notes(warnings).into_iter().chain(lost).collect()),
-        problem_list(api, &problems),
-        Part::Section(titles[0], vec![Part::Table(throughput_table(&flows))]),
-        Part::Section(titles[1], vec![Part::Table(endpoints(api, None))]),
+        Part::Summary { title: overview.headline.clone(), details },
+        Part::Notes(partial_data_notes(unreachable).into_iter().chain(super::cluster::lost(api)).collect()),
+        Part::Table(signals::table(&overview.signals)),
+        findings::problem_list(api, &overview.problems),
+        findings::warning_list(api, &overview.warnings),
+        Part::Section(titles[0], vec![Part::Table(endpoints(api, None))]),
     ];
     left.extend(dead_letters);
     left.push(history);
     left.extend(notices::overview_section(&without_effect));
     left.push(super::resources::overview_section(&components));
-    let (table, pages) = table(api, &components, &problems, request);
+
+    let (table, pages) = table(api, &components, &overview, request);
     let right =
-        Part::Section(titles[2], vec![Part::Form(filter(request)), Part::Table(table), Part::Pages(pages)]);
+        Part::Section(titles[1], vec![Part::Form(filter(request)), Part::Table(table), Part::Pages(pages)]);
     Page { title: "Overview".to_owned(), parts: vec![Part::Split([left, vec![right]])] }
 }
 
-fn headline(components: usize, problems: &[Problem], is_partial: bool) -> String {
-    let failures = problems.iter().filter(|problem| problem.state == Severity::Unhealthy);
-    let unhealthy: HashSet<_> = failures.filter_map(|problem| problem.component.as_ref()).collect();
-    // Other nodes may have components that this one lacks.
-    let total = count(components.max(unhealthy.len()), "component");
-    match (unhealthy.len(), problems) {
-        (0, []) if components == 0 => "No components are configured".to_owned(),
-        (0, []) if is_partial => "Responding nodes are healthy, but some nodes did not respond".to_owned(),
-        (0, []) => "All components are healthy".to_owned(),
-        (0, [only]) => only.what.clone(),
-        (0, _) => format!("All components are running, with {}", count(problems.len(), "problem")),
-        (1, _) => format!("1 of {total} is unhealthy"),
-        (unhealthy, _) => format!("{} of {total} are unhealthy", page::number(unhealthy as u64)),
-    }
-}
-
-fn capitalize(text: &str) -> String {
+/// Capitalizes the first word.
+pub(super) fn capitalize(text: &str) -> String {
     match text.split_once(' ') {
         // IDs stay as they are.
         Some((first, _)) if !first.bytes().all(|byte| byte.is_ascii_lowercase()) => text.to_owned(),
@@ -129,146 +92,6 @@ fn describe_workload(api: &Api) -> String {
         _ if targets == 0 => "Running standalone.".to_owned(), // e.g. it only collects logs
         _ => format!("Running standalone and scraping {}.", count(targets, "target")),
     }
-}
-
-/// Problems with the nodes that have them.
-pub(super) fn problem_list(api: &Api, problems: &[Problem]) -> Part {
-    let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
-    let first = problems.iter().take(MAX_PROBLEMS).map(|problem| to_page_problem(problem, nodes));
-    Part::Problems(first.collect(), problems.len().saturating_sub(MAX_PROBLEMS))
-}
-
-fn to_page_problem(problem: &Problem, nodes: usize) -> page::ProblemView {
-    let state = if problem.state == Severity::Unhealthy { State::Unhealthy } else { State::Degraded };
-    let mut subject: Line = problem.component.iter().map(|id| page::component(id)).collect();
-    subject.push(Inline::Text(match problem.nodes.len() {
-        _ if nodes == 1 => String::new(),
-        affected if affected == nodes => format!(" on all {nodes} nodes"),
-        affected if affected > MAX_NODES => {
-            format!(" on {} and {} more", problem.nodes[..MAX_NODES].join(", "), affected - MAX_NODES)
-        }
-        _ => format!(" on {}", problem.nodes.join(", ")),
-    }));
-    page::ProblemView {
-        state,
-        title: problem.what.clone(),
-        subject,
-        error: problem.error.clone(),
-        since: problem.since(),
-        impact: data_impact(problem),
-        advice: advice(problem),
-        details_link: details_link(problem),
-    }
-}
-
-/// Links to the page on which a problem can be examined.
-fn details_link(problem: &Problem) -> Option<Inline> {
-    let Some(id) = &problem.component else {
-        return (problem.what == problems::DIFFERENT_CONFIGURATIONS)
-            .then(|| link("/config", "Compare the nodes"));
-    };
-    if problem.down.is_some() {
-        return Some(link(query("/targets", [("pool", &**id), ("health", "down")]), "Show down targets"));
-    }
-
-    let (name, _label) = id.rsplit('/').next()?.rsplit_once('.')?;
-    let has_playground = problem.what == problems::DEAD_END && InputKind::of_component(name).is_some();
-    has_playground.then(|| link(playground::location(id, ""), "Try other rules"))
-}
-
-/// Returns a problem's remedy, or one for each reason for which its targets are down.
-fn advice(problem: &Problem) -> Vec<String> {
-    if problem.causes.len() < 2 {
-        return Vec::from_iter(problem.advice.clone());
-    }
-
-    let paragraphs = problem.causes.iter().map(|cause| {
-        format!(
-            "{}: {}",
-            count(cause.targets as usize, "target"),
-            cause.advice.as_ref().unwrap_or(&cause.error)
-        )
-    });
-    paragraphs.collect()
-}
-
-/// Describes the queued and lost data of a failing writer.
-fn data_impact(problem: &Problem) -> String {
-    let (Some(pending), Some(lost)) = (problem.waiting, problem.lost) else { return String::new() };
-    let lost = match (lost, problem.unconfirmed.unwrap_or_default()) {
-        (0, _) => "none lost".to_owned(),
-        (_, 0) => format!("{} lost", page::number(lost)),
-        (_, unconfirmed) => {
-            let [certain, unconfirmed] = [lost.saturating_sub(unconfirmed), unconfirmed].map(page::number);
-            format!("{certain} lost, {unconfirmed} unconfirmed")
-        }
-    };
-    let disk_full_note = problem.disk_full_in.filter(|_| problem.lost == Some(0)).map(|seconds| {
-        format!(
-            " At this rate, the disk queue will be full in about {}.",
-            page::format_duration(Duration::from_secs(seconds))
-        )
-    });
-    format!("{} pending, {lost}.{}", page::number(pending), disk_full_note.unwrap_or_default())
-}
-
-/// Renders the received, sent and lost items of all nodes, by kind.
-fn throughput_table(flows: &BTreeMap<String, BTreeMap<u64, Flow>>) -> Table {
-    let row = |(kind, steps): (&String, &BTreeMap<u64, Flow>)| {
-        let flow = FlowSummary::from_steps(steps)?;
-        let rate = |per_second| text(Rate { items: "", per_second }.format_short());
-        let is_otlp = flows::OTLP_ITEM_KINDS.contains(&&**kind);
-        let suffix = is_otlp.then(|| Inline::Muted(" (OpenTelemetry)".to_owned()));
-        Some(vec![
-            text(capitalize(kind)).into_iter().chain(suffix).collect(),
-            rate(flow.received),
-            rate(flow.sent),
-            history_cell(flow.history),
-            text(page::number(flow.pending)),
-            match is_otlp {
-                true => vec![Inline::Muted("not measured".to_owned())],
-                false => text(page::number(flow.dropped)),
-            },
-            lost_cell(flow.lost, flow.unconfirmed),
-        ])
-    };
-    Table {
-        id: "flows",
-        columns: vec![
-            Column::text("Signal"),
-            Column::numeric("Received"),
-            Column::numeric("Sent"),
-            Column::text("Sent over time").optional(),
-            Column::numeric("Pending"),
-            Column::numeric("Dropped"),
-            Column::numeric("Lost"),
-        ],
-        rows: flows.iter().filter_map(row).collect(),
-        empty: text("No data yet. Throughput is sampled every 30 s."),
-    }
-}
-
-/// Separates certain losses from the other items of partial writes. Otherwise, one invalid series in each
-/// request would look like a total loss.
-fn lost_cell(lost: u64, unconfirmed: u64) -> Line {
-    let mut cell = match lost.saturating_sub(unconfirmed) {
-        0 => text("0"),
-        certain => vec![Inline::Alert(page::number(certain))],
-    };
-
-    if unconfirmed > 0 {
-        cell.push(Inline::Muted(format!(" and {} unconfirmed", page::number(unconfirmed))));
-    }
-    cell
-}
-
-/// Renders the items sent in each step, with the scale of both axes.
-fn history_cell(history: Vec<u64>) -> Line {
-    let peak = history.iter().max().copied().unwrap_or_default();
-    let peak = Rate { items: "", per_second: peak as f64 / flows::STEP_SECONDS as f64 }.format_short();
-    let period = page::format_duration(Duration::from_secs(history.len() as u64 * flows::STEP_SECONDS));
-
-    vec![Inline::Sparkline(history), Inline::Muted(format!(" last {period}, peak {peak}"))]
 }
 
 fn format_size(bytes: u64) -> String {
@@ -354,12 +177,13 @@ fn filter(request: &PageRequest) -> Form {
 fn table(
     api: &Api,
     components: &[ComponentInfo],
-    problems: &[Problem],
+    overview: &Overview,
     request: &PageRequest,
 ) -> (Table, Line) {
     let rates = api.rates.current();
-    let local = problems.iter().filter(|problem| problem.nodes.iter().any(|node| **node == *api.name));
-    let with_problems: HashSet<&String> = local.filter_map(|problem| problem.component.as_ref()).collect();
+    let all = overview.problems.iter().chain(&overview.warnings);
+    let local = all.filter(|finding| finding.nodes.iter().any(|node| **node == *api.name));
+    let with_problems: HashSet<&String> = local.flat_map(|finding| &finding.components).collect();
     // Alloy's API reports a degraded component as healthy.
     let state = |component: &ComponentInfo| match State::from(&component.health) {
         State::Healthy if with_problems.contains(&component.id) => State::Degraded,

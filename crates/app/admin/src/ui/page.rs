@@ -98,6 +98,8 @@ pub enum Part {
     Pages(Line),
     /// Problems, most severe first, and the number of omitted ones.
     Problems(Vec<ProblemView>, usize),
+    /// Like [`Part::Problems`], but folded into one line in a browser.
+    Warnings(Vec<ProblemView>, usize),
     /// A heading and its content.
     Section(&'static str, Vec<Part>),
     /// Sections that are shown side by side if they fit.
@@ -148,8 +150,8 @@ pub struct ProblemView {
     pub since: Option<SystemTime>,
     /// The effect on data.
     pub impact: String,
-    /// Remedies, one paragraph for each reason.
-    pub advice: Vec<String>,
+    /// The remedy.
+    pub advice: Option<String>,
     /// A link to details.
     pub details_link: Option<Inline>,
 }

@@ -71,7 +71,7 @@ fn write_part(part: &Part, out: &mut String) {
         Part::Text(text) | Part::Pages(text) => {
             let _ = writeln!(out, "\n{}", line(text));
         }
-        Part::Problems(problems, omitted) => {
+        Part::Problems(problems, omitted) | Part::Warnings(problems, omitted) => {
             problems.iter().for_each(|problem| write_problem(problem, out));
             if *omitted > 0 {
                 let _ = writeln!(out, "\nAnd {}: {ALL_PROBLEMS}", count(*omitted, "more problem"));

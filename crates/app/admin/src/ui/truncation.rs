@@ -29,10 +29,11 @@ pub(super) fn truncate_parts(parts: &mut [Part]) {
                 details.iter_mut().for_each(|details| line(details, MAX_ERROR_BYTES));
             }
             Part::Notes(note_list) => notes(note_list),
-            Part::Problems(problems, _) => {
+            Part::Problems(problems, _) | Part::Warnings(problems, _) => {
                 for problem in problems {
+                    text(&mut problem.title, MAX_ERROR_BYTES);
                     text(&mut problem.error, MAX_ERROR_BYTES);
-                    problem.advice.iter_mut().for_each(|paragraph| text(paragraph, MAX_ERROR_BYTES));
+                    line(&mut problem.subject, MAX_ERROR_BYTES);
                 }
             }
             Part::Section(_, parts) | Part::Columns(parts) => truncate_parts(parts),

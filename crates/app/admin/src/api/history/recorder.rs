@@ -1,16 +1,27 @@
 //! Turns changes in a node's problems, configuration and peers into events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use cluster::Cluster;
 
 use super::timeline::{Event, EventKind, Timeline};
 use crate::Api;
+use crate::api::failure_causes::MAX_NAMES;
 use crate::api::problems::{self, Problem};
 
 fn millis(time: SystemTime) -> u64 {
     problems::unix_millis(time).unwrap_or_default()
+}
+
+/// Names the first targets. It omits their number, because each change of the text starts a new event.
+fn describe_down_targets(problem: &Problem) -> String {
+    let names: BTreeSet<&str> =
+        problem.causes.iter().flat_map(|cause| &cause.names).map(String::as_str).collect();
+    let names = Vec::from_iter(names.into_iter().take(MAX_NAMES));
+    let has_more = names.len() == MAX_NAMES && problem.down.is_some_and(|(down, _)| down > MAX_NAMES as u64);
+
+    format!("Targets are down: {}{}", names.join(", "), if has_more { " and more" } else { "" })
 }
 
 /// The state at the previous reading.
@@ -72,7 +83,7 @@ impl Recorder {
         // A component's state can be older than the problem, which the previous reading did not have.
         let start = problem.since_ms.unwrap_or(now).max(self.read_at_ms).min(now);
         let (kind, what) = match problem.down {
-            Some(_) => (EventKind::Targets, "Targets are down".to_owned()),
+            Some(_) => (EventKind::Targets, describe_down_targets(&problem)),
             None => (EventKind::Problem, problem.what),
         };
 

@@ -157,10 +157,14 @@ pub(super) fn short_rate(rates: Option<&Vec<Rate>>) -> String {
     sum.map(|per_second| Rate { items: "", per_second }.format_short()).unwrap_or_default()
 }
 
+/// Shortens a name in the middle. Related names usually share their start and differ at the end.
 pub(super) fn truncate(text: &str, max_chars: usize) -> String {
-    if text.chars().count() <= max_chars {
-        text.to_owned()
-    } else {
-        text.chars().take(max_chars - 1).chain(['…']).collect()
+    let length = text.chars().count();
+    if length <= max_chars {
+        return text.to_owned();
     }
+
+    let head = max_chars / 3;
+    let tail = max_chars - head - 1;
+    text.chars().take(head).chain(['…']).chain(text.chars().skip(length - tail)).collect()
 }

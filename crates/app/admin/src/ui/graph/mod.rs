@@ -5,12 +5,13 @@ mod layout;
 
 use std::collections::{BTreeSet, HashMap};
 
+use ::component::HealthCause;
 use runtime::ComponentInfo;
 
 use super::page::{
     self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text,
 };
-use super::{PageRequest, component};
+use super::{PageRequest, component, findings};
 use crate::Api;
 use draw::{Drawing, MAX_DRAWN, short_rate};
 
@@ -36,8 +37,12 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         "" if components.len() <= MAX_EXPANDED_COMPONENTS => "all",
         open => open,
     };
-    let is_expanded =
-        |id: &str| open == "all" || is_within(open, id) || (focus != id && is_within(focus, id));
+    let failing = failing_components(&components);
+    let is_expanded = |id: &str| {
+        let contains = |inner: &str| inner != id && is_within(inner, id);
+        let reveals_failure = open.is_empty() && failing.iter().any(|inner| contains(inner));
+        open == "all" || is_within(open, id) || contains(focus) || reveals_failure
+    };
     let rates = api.rates.current();
     let mut drawing = Drawing {
         request,
@@ -61,6 +66,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     };
     let mut details = vec![subject(module)];
     details.extend(definition);
+    details.extend((!failing.is_empty()).then(|| failure_links(&failing, request)));
     if drawing.omitted > 0 {
         let omitted = page::number(drawing.omitted as u64);
         let note = format!(
@@ -75,6 +81,25 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let form = Part::Form(form(choices.map(|info| &*info.id).collect(), request));
     let table = Part::Section("Connections", vec![Part::Table(table)]);
     Page { title: "Graph".to_owned(), parts: vec![summary, form, graph, table] }
+}
+
+/// Returns the IDs of the components that have failed, without the modules that only contain one.
+fn failing_components(components: &[ComponentInfo]) -> Vec<String> {
+    let is_failing = |info: &&ComponentInfo| {
+        matches!(State::from(&info.health), State::Unhealthy | State::Exited)
+            && info.health.cause != HealthCause::NestedComponent
+    };
+    components.iter().filter(is_failing).map(|info| info.id.clone()).collect()
+}
+
+/// Links to the path through each failing component, because they may not fit into one view.
+fn failure_links(failing: &[String], request: &PageRequest) -> Line {
+    let to_link =
+        |id: &String| Inline::Link { to: request.with("focus", id), text: id.clone(), is_code: true };
+
+    let mut line = vec![Inline::Alert("Failing: ".to_owned())];
+    line.extend(findings::component_links(failing, to_link));
+    line
 }
 
 /// Whether an ID is `outer`, or that of something inside it.
@@ -206,6 +231,15 @@ mod tests {
         assert_eq!(connected_to("b", &edges), BTreeSet::from(["a", "b", "c", "d"]));
         assert_eq!(connected_to("x", &edges), BTreeSet::from(["x", "c"]));
         assert!(connected_to("", &edges).is_empty());
-        assert_eq!((truncate("abc", 3), truncate("abcd", 3)), ("abc".to_owned(), "ab…".to_owned()));
+    }
+
+    #[test]
+    fn shortened_names_keep_their_distinct_ends() {
+        let names = ["annotation_autodiscovery_pods", "annotation_autodiscovery_https", "pods"];
+
+        assert_eq!(
+            names.map(|name| truncate(name, 18)),
+            ["annota…covery_pods", "annota…overy_https", "pods"]
+        );
     }
 }

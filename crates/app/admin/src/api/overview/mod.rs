@@ -1,0 +1,162 @@
+//! `/api/v1/cluster/overview`: whether data is flowing, and what impairs it. The overview page renders it.
+
+pub(crate) mod findings;
+pub mod report;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use axum::Json;
+use axum::extract::State;
+use axum::response::{IntoResponse, Response};
+use cluster::Cluster;
+use serde_json::json;
+
+use crate::api::flows::{self, Flow, FlowSummary};
+use crate::api::problems::{self, Problem};
+use crate::api::{delivery, peer_query};
+use crate::ui::count;
+use crate::{Api, not_ready_reason, respond_on_data_runtime, success};
+use report::{OverallState, Overview, SignalFlow, UnreachableNode};
+
+/// The signal of each kind of item, in the order of the rows.
+const SIGNALS: [(&str, &str); 6] = [
+    ("samples", "metrics"),
+    ("data points", "metrics"),
+    ("log entries", "logs"),
+    ("log records", "logs"),
+    ("spans", "traces"),
+    ("profiles", "profiles"),
+];
+/// The age from which a signal counts as delayed. It exceeds the usual batching deadlines.
+pub(crate) const DELAYED_SECONDS: u64 = 60;
+
+/// Handles `/api/v1/cluster/overview`.
+pub(crate) async fn get(State(api): State<Api>) -> Response {
+    let data = api.data_runtime.clone();
+    let response = async move {
+        let overview = cluster_wide(&api).await;
+
+        let warning = |node: &UnreachableNode| format!("{}{}", peer_query::PARTIAL_PREFIX, node.message);
+        let warnings = overview.unreachable_nodes.iter().map(warning).collect();
+        Json(success(json!(overview), warnings)).into_response()
+    };
+    respond_on_data_runtime(&data, response).await
+}
+
+/// Returns the overview of all nodes.
+pub(crate) async fn cluster_wide(api: &Api) -> Overview {
+    let ((all_problems, problem_warnings), (steps, flow_warnings)) =
+        tokio::join!(problems::cluster_wide(api), flows::cluster_wide(api));
+    let (warnings, problems): (Vec<_>, Vec<_>) = all_problems.into_iter().partition(Problem::is_warning);
+
+    let mut overview = Overview {
+        not_ready: not_ready_reason(api),
+        nodes: api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len()),
+        step_seconds: flows::STEP_SECONDS,
+        signals: signals(api, steps),
+        problems: findings::by_cause(&problems),
+        warnings: findings::by_cause(&warnings),
+        unreachable_nodes: unreachable_nodes(flow_warnings.iter().chain(&problem_warnings)),
+        lost_nodes: api.cluster.iter().flat_map(Cluster::lost_nodes).map(|node| node.name).collect(),
+        ..Overview::default()
+    };
+
+    overview.state = overall_state(&overview);
+    overview.headline = match &overview.not_ready {
+        Some(_) => "This node is not ready".to_owned(),
+        None if api.controller.components().is_empty() && overview.state == OverallState::Healthy => {
+            "No components are configured".to_owned()
+        }
+        None => format!("{}; {}", describe_flow(&overview.signals), describe_findings(&overview)),
+    };
+    overview
+}
+
+fn signals(api: &Api, mut steps: BTreeMap<String, BTreeMap<u64, Flow>>) -> Vec<SignalFlow> {
+    // A writer without any input gets a row of zeros. An OpenTelemetry exporter has endpoints for the
+    // signals that it is not meant to send, too.
+    if !steps.is_empty() {
+        let endpoints = delivery::local_endpoints(&api.controller, &api.flows);
+        for endpoint in endpoints.iter().filter(|endpoint| !flows::OTLP_ITEM_KINDS.contains(&endpoint.items))
+        {
+            steps.entry(endpoint.items.to_owned()).or_insert_with(|| BTreeMap::from([(0, Flow::default())]));
+        }
+    }
+
+    let position = |items: &str| SIGNALS.iter().position(|(kind, _)| *kind == items);
+    let row = |(items, steps): (&String, &BTreeMap<u64, Flow>)| {
+        let flow = FlowSummary::from_steps(steps)?;
+        Some(SignalFlow {
+            signal: position(items).map_or(items.as_str(), |index| SIGNALS[index].1).to_owned(),
+            items: items.clone(),
+            input_per_second: flow.received,
+            output_per_second: flow.sent,
+            dropped: flow.dropped,
+            lost: flow.lost,
+            unconfirmed: flow.unconfirmed,
+            pending: flow.pending,
+            age_seconds: flow.age_seconds,
+            history: flow.history,
+        })
+    };
+
+    let mut rows: Vec<SignalFlow> = steps.iter().filter_map(row).collect();
+    rows.sort_by_key(|flow| position(&flow.items).unwrap_or(SIGNALS.len()));
+    rows
+}
+
+/// Lists each node once, although it usually misses all requests.
+fn unreachable_nodes<'a>(warnings: impl Iterator<Item = &'a String>) -> Vec<UnreachableNode> {
+    let messages = warnings.map(|warning| warning.trim_start_matches(peer_query::PARTIAL_PREFIX));
+    let by_name: BTreeMap<&str, &str> =
+        messages.map(|message| (peer_query::node_of_warning(message), message)).collect();
+
+    by_name
+        .into_iter()
+        .map(|(name, message)| UnreachableNode { name: name.to_owned(), message: message.to_owned() })
+        .collect()
+}
+
+fn overall_state(overview: &Overview) -> OverallState {
+    if overview.not_ready.is_some() || !overview.problems.is_empty() {
+        OverallState::Failing
+    } else if !overview.unreachable_nodes.is_empty() {
+        OverallState::Incomplete
+    } else if !overview.warnings.is_empty() || !overview.lost_nodes.is_empty() {
+        OverallState::Warning
+    } else {
+        OverallState::Healthy
+    }
+}
+
+/// A signal without output is not reported as stalled, because a converter may send it as another kind.
+fn describe_flow(signals: &[SignalFlow]) -> String {
+    let delayed = signals.iter().filter(|flow| flow.age_seconds >= DELAYED_SECONDS);
+    let mut delayed: Vec<&str> = delayed.map(|flow| flow.signal.as_str()).collect();
+    delayed.dedup();
+
+    if signals.is_empty() {
+        "No data measured yet".to_owned()
+    } else if !delayed.is_empty() {
+        format!("Delivery of {} is delayed", findings::enumerate(&delayed))
+    } else if signals.iter().any(|flow| flow.output_per_second > 0.0) {
+        "Data is flowing".to_owned()
+    } else {
+        "No data was sent in the last minute".to_owned()
+    }
+}
+
+fn describe_findings(overview: &Overview) -> String {
+    let counts = [
+        (overview.problems.len(), "problem"),
+        (overview.warnings.len(), "warning"),
+        (overview.unreachable_nodes.len(), "unreachable node"),
+        (overview.lost_nodes.len(), "lost node"),
+    ];
+    let present = counts.into_iter().filter(|(number, _)| *number > 0);
+    let parts: Vec<String> = present.map(|(number, noun)| count(number, noun)).collect();
+
+    if parts.is_empty() { "no problems".to_owned() } else { findings::enumerate(&parts) }
+}
