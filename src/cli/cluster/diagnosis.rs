@@ -17,7 +17,8 @@ const MAX_METRICS: usize = 10;
 #[derive(Args)]
 #[command(after_help = "The exit code is 0 if the data is sent, and 1 otherwise.")]
 pub struct Explain {
-    /// A pod or Service as [NAMESPACE/]NAME, an address, a job, or a label selector such as app=cart
+    /// A metric, a pod or Service as [NAMESPACE/]NAME, a namespace, a workload or monitor as KIND/NAME, an
+    /// address, a job, a component, or a label selector such as app=cart
     target: String,
     /// The name of a metric; by default, all metrics of the target
     metric: Option<String>,
@@ -78,4 +79,25 @@ fn section(heading: &str, lines: &[String]) -> String {
 
     let lines: Vec<String> = lines.iter().map(|line| printable(line)).collect();
     format!("\n{heading}:\n  {}\n", lines.join("\n  "))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn control_characters_do_not_reach_the_terminal() {
+        let text = "a\x1b[2J\r\u{9b}";
+        let step = json!({ "text": text, "location": text, "remedy": text, "outcome": "notSent" });
+        let data = json!({
+            "result": step, "steps": [step], "others": [step], "example": text, "suggestions": [text],
+            "metrics": [{ "name": text, "result": { "text": text } }],
+        });
+
+        let output = render(&decode(&data).unwrap());
+
+        assert!(!output.contains(|c: char| c.is_control() && c != '\n'), "{output:?}");
+    }
 }

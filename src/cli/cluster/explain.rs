@@ -55,7 +55,7 @@ fn render(explanation: &Explanation) -> Result<String, fmt::Error> {
 }
 
 fn write_target(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
-    writeln!(text, "{}  ({})", target.scrape_url, target.scrape_pool)?;
+    writeln!(text, "{}  ({})", printable(&target.scrape_url), printable(&target.scrape_pool))?;
     write_health(text, target)?;
     write_owner(text, &target.views)?;
     write_placement(text, target)?;
@@ -101,7 +101,7 @@ fn write_health(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
 
     match target.last_error.as_deref() {
         None | Some("") => Ok(()),
-        Some(error) => write_line(text, "error", printable(error)),
+        Some(error) => write_line(text, "error", error),
     }
 }
 
@@ -130,7 +130,7 @@ fn write_owner(text: &mut String, views: &[View]) -> fmt::Result {
 /// Writes the zones, the reason for the assignment, and the next candidates.
 fn write_placement(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
     if let Some((target_zone, owner_zone)) = zones(target) {
-        write_line(text, "zone", printable(&admin::compare_zones(target_zone, owner_zone)))?;
+        write_line(text, "zone", admin::compare_zones(target_zone, owner_zone))?;
     }
 
     let Some((first, others)) = target.candidates.split_first() else { return Ok(()) };
@@ -191,7 +191,7 @@ fn write_path(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
 }
 
 fn write_line(text: &mut String, heading: &str, value: impl fmt::Display) -> fmt::Result {
-    writeln!(text, "  {heading:<8}  {value}")
+    writeln!(text, "  {heading:<8}  {}", printable(&value.to_string()))
 }
 
 fn format_labels(labels: &BTreeMap<String, String>) -> String {

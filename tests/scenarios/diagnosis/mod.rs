@@ -2,6 +2,7 @@
 
 mod causes;
 mod nodes;
+mod sources;
 
 use std::time::Duration;
 

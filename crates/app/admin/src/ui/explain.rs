@@ -11,13 +11,14 @@ use crate::diagnosis::{Diagnosis, MetricFate, Outcome, Stage, Step};
 
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let target = request.get("target").trim();
+    let metric = request.get("metric").trim();
     let summary =
         |title: &str, detail: &str| Part::Summary { title: title.to_owned(), details: vec![text(detail)] };
 
-    let mut parts = if target.is_empty() {
-        vec![summary("Why is a metric missing?", "Follow a target from discovery to the receiver.")]
+    let mut parts = if target.is_empty() && metric.is_empty() {
+        vec![summary("Why is a metric missing?", "Enter a metric, a target or both.")]
     } else {
-        match diagnose(api, target, request.get("metric").trim()).await {
+        match diagnose(api, target, metric).await {
             Ok((diagnosis, warnings)) => parts(&diagnosis, warnings, request),
             Err(Error::Invalid(error) | Error::Unavailable(error)) => {
                 vec![summary("Cannot explain this", &error)]
@@ -42,7 +43,7 @@ fn form(request: &PageRequest) -> Form {
         action: Some("/explain"),
         button: "Explain",
         fields: vec![
-            field("target", "Pod, Service, address or selector", "shop/cart-0"),
+            field("target", "Pod, workload, job or selector", "shop/cart-0"),
             field("metric", "Metric", "all"),
         ],
     }

@@ -10,11 +10,12 @@ use runtime::ComponentInfo;
 use scrape::DropReason;
 use syntax::FromValue as _;
 
+use super::arguments_of;
 use super::query::ObjectKind;
 use super::report::{Outcome, Stage, Step};
 use super::rules::RuleChain;
 use super::subject::Subject;
-use super::{Cause, Likelihood, arguments_of};
+use super::unscraped::{Cause, JobFit, Likelihood};
 use crate::{Api, advice};
 
 /// Returns the possible causes among the discovery components and their rules.
@@ -116,7 +117,7 @@ fn unused_output(api: &Api, component: &ComponentInfo, search: &mut ListSearch<'
     let text = format!("{} has {}, but no component uses its targets", component.id, search.subject.title);
     let step = Step::failed(Stage::Discovery, text).at(&component.location);
     Some(
-        Likelihood::Filtered { passed: 1 }
+        Likelihood::Filtered(JobFit::SELECTED)
             .of(step.with_remedy("Add them to the targets of a prometheus.scrape.")),
     )
 }
@@ -135,7 +136,7 @@ fn dropping_rule(api: &Api, component: &ComponentInfo, search: &mut ListSearch<'
     );
     let location = api.controller.block_location(&component.id, &[("rule", rule.index)]).unwrap_or_default();
     let step = Step::failed(Stage::TargetRules, text).at(&location).with_remedy(rule.remedy());
-    Some(Likelihood::Filtered { passed: rule.passed_filters }.of(step))
+    Some(Likelihood::Filtered(rule.fit()).of(step))
 }
 
 /// Reports a component that may lack targets because it fails or finds none.

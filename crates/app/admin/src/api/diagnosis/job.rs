@@ -27,6 +27,11 @@ impl TargetRef {
         Self { pool: pool.to_owned(), key: target.key, url: target.url.to_string(), id: target.slot_target() }
     }
 
+    /// Whether both refer to a target with the same labels in the same pool.
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.key == other.key && self.id == other.id && self.pool == other.pool
+    }
+
     /// Finds the target among those that this node scrapes.
     pub(crate) fn find_owned(&self, api: &Api) -> Result<(Arc<Target>, JobInspector), String> {
         let not_owned = || format!("{} does not scrape the target now", api.name);

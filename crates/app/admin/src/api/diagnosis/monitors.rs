@@ -3,16 +3,18 @@
 use std::time::Duration;
 
 use kubernetes::selector::Requirement;
+use model::LazyLabels;
 use model::relabel::{Action, NameScheme};
 use prometheus_components::operator::view::{Exclusion, JobView, MonitorView, ignored_monitors};
 use prometheus_components::operator::{Arguments, PodMonitor, ServiceMonitor};
 use runtime::ComponentInfo;
 
-use super::query::ObjectKind;
+use super::query::{ObjectKind, TargetQuery};
 use super::report::{Outcome, Stage, Step};
 use super::rules::{DroppingRule, RuleChain};
-use super::subject::{KubernetesObject, Subject};
-use super::{Cause, Likelihood, arguments_of, discovery};
+use super::subject::{KubernetesObject, MAX_MEMBERS, Subject};
+use super::unscraped::{Cause, JobFit, Likelihood};
+use super::{arguments_of, discovery};
 use crate::Api;
 
 /// How long the API server may take to list the monitors that a component ignores.
@@ -84,12 +86,16 @@ struct Monitor<'a, 'q> {
     title: String,
     selects: Option<ObjectKind>,
     view: MonitorView,
+    /// Whether the monitor itself is the subject.
+    is_named: bool,
     subject: &'a Subject<'q>,
 }
 
 impl<'a, 'q> Monitor<'a, 'q> {
     fn new(kind: &str, selects: Option<ObjectKind>, view: MonitorView, subject: &'a Subject<'q>) -> Self {
-        Self { title: format!("{kind} {}/{}", view.namespace, view.name), selects, view, subject }
+        let is_named =
+            matches!(subject.query, TargetQuery::Monitor(name) if name.is(kind, &view.namespace, &view.name));
+        Self { title: format!("{kind} {}/{}", view.namespace, view.name), selects, view, is_named, subject }
     }
 
     /// Iterates over the subject's objects of the kind that the monitor selects.
@@ -131,6 +137,10 @@ impl<'a, 'q> Monitor<'a, 'q> {
 
     /// `rule_location` locates a target rule, if it belongs to the component.
     fn causes(&self, rule_location: &dyn Fn(usize) -> Option<String>) -> Vec<Cause> {
+        if self.is_named {
+            return Vec::from_iter(self.without_targets(rule_location));
+        }
+
         let selected = self.selected();
         let mut causes = Vec::new();
 
@@ -157,7 +167,7 @@ impl<'a, 'q> Monitor<'a, 'q> {
             let likelihood = if self.view.jobs.is_empty() {
                 Likelihood::Likely
             } else {
-                Likelihood::Filtered { passed: 1 }
+                Likelihood::Filtered(JobFit::SELECTED)
             };
             let step = Step::failed(
                 Stage::Monitor,
@@ -168,8 +178,27 @@ impl<'a, 'q> Monitor<'a, 'q> {
         causes
     }
 
+    /// Returns why a monitor that is the subject has no targets.
+    fn without_targets(&self, rule_location: &dyn Fn(usize) -> Option<String>) -> Option<Cause> {
+        let step = if self.view.jobs.is_empty() && !self.view.error.is_empty() {
+            Step::failed(Stage::Monitor, format!("{} cannot be applied: {}", self.title, self.view.error))
+                .with_remedy("Correct the monitor, or create what it refers to.")
+        } else if self.is_idle() {
+            Step::failed(Stage::Monitor, format!("{} selects nothing that has an address", self.title))
+                .with_remedy("Run collector explain for a pod that it should select.")
+        } else {
+            return self.view.jobs.iter().find_map(|job| self.dropped_by(job, rule_location));
+        };
+        Some(Likelihood::Certain.of(step))
+    }
+
     fn dropped_by(&self, job: &JobView, rule_location: &dyn Fn(usize) -> Option<String>) -> Option<Cause> {
-        let mut members = self.subject.members(job.discovered.as_ref()?);
+        let discovered = job.discovered.as_ref()?;
+        let mut members = if self.is_named {
+            discovered.members().take(MAX_MEMBERS).map(LazyLabels::to_builder).collect()
+        } else {
+            self.subject.members(discovered)
+        };
         members.iter_mut().for_each(|labels| job.add_default_labels(labels));
         let rule = RuleChain::new(job.rules().configs().cloned(), NameScheme::Utf8).dropping_rule(members)?;
 
@@ -188,7 +217,7 @@ impl<'a, 'q> Monitor<'a, 'q> {
             selection.selector.iter().all(|required| required.matches(&model::labels::Pairs::default()))
         });
         Some(
-            if is_broad { Likelihood::Filtered { passed: rule.passed_filters } } else { Likelihood::Certain }
+            if is_broad && !self.is_named { Likelihood::Filtered(rule.fit()) } else { Likelihood::Certain }
                 .of(step),
         )
     }
@@ -282,7 +311,8 @@ impl<'a, 'q> Monitor<'a, 'q> {
     fn exclusion(&self, component: &ComponentInfo, exclusion: &Exclusion) -> Option<Cause> {
         // A component without any monitor watches no objects.
         let is_unwatched = self.candidates().next().is_none();
-        let is_meant = self.selected().is_some() || (is_unwatched && self.has_related_name());
+        let is_meant =
+            self.is_named || self.selected().is_some() || (is_unwatched && self.has_related_name());
 
         let (reason, remedy) = match exclusion {
             Exclusion::Namespace => {

@@ -4,7 +4,9 @@ use std::borrow::Cow;
 
 use aggregate::Selector;
 use model::{LabelsBuilder, MatchOperator};
+use runtime::ComponentInfo;
 
+use super::workload::{MonitorName, Workload};
 use crate::api::playground::is_secret_label;
 use crate::api::selector;
 
@@ -37,6 +39,10 @@ pub(crate) enum ObjectKind {
 pub(crate) enum TargetQuery {
     Name(Name),
     Selector(Selector),
+    Workload(Workload),
+    Monitor(MonitorName),
+    /// Only a metric is specified.
+    Any,
 }
 
 /// A name, in each of the forms that it may stand for.
@@ -114,8 +120,20 @@ pub(super) fn host(address: &str) -> &str {
 }
 
 impl TargetQuery {
-    /// Parses a name or a selector.
+    /// Parses a name, `KIND/NAME` or a selector.
     pub fn parse(text: &str) -> Result<Self, String> {
+        if text.is_empty() {
+            return Ok(Self::Any);
+        }
+        if let Some(("ns" | "namespace" | "namespaces", name)) = text.split_once('/') {
+            let matcher = std::iter::once(("namespace", MatchOperator::Equal, name));
+            return selector::parse(&selector::format(matcher)).map(Self::Selector);
+        }
+        let group = Workload::parse(text).map(Self::Workload);
+        if let Some(group) = group.or_else(|| MonitorName::parse(text).map(Self::Monitor)) {
+            return Ok(group);
+        }
+
         // A URL can have `=` in its query.
         let before_operator = text.split_once(['=', '!', '{']).map(|(before, _)| before);
 
@@ -128,20 +146,14 @@ impl TargetQuery {
     pub const fn name(&self) -> Option<&Name> {
         match self {
             Self::Name(name) => Some(name),
-            Self::Selector(_) => None,
+            _ => None,
         }
     }
 
-    /// Returns words that the URL or the labels of a matching target usually contain.
-    pub fn search_words(&self) -> String {
-        match self {
-            Self::Name(name) => name.object.clone(),
-            Self::Selector(selector) => {
-                let equalities =
-                    selector.matchers().filter(|(_, operator, _)| *operator == MatchOperator::Equal);
-                equalities.map(|(.., value)| value).collect::<Vec<_>>().join(" ")
-            }
-        }
+    /// Whether the query is a monitor or a component, so that only its own targets are relevant.
+    pub fn names_job(&self, components: &[ComponentInfo]) -> bool {
+        matches!(self, Self::Monitor(_))
+            || self.name().is_some_and(|name| components.iter().any(|component| component.id == name.text))
     }
 
     /// Whether a target matches, before or after relabeling. `job` applies if it has no such label.
@@ -150,8 +162,13 @@ impl TargetQuery {
 
         match self {
             Self::Name(name) => {
-                name.is_object_of(labels) || name.is_address_of(labels) || job == Some(name.text.as_str())
+                name.is_object_of(labels)
+                    || name.is_address_of(labels)
+                    || [job, labels.get("__meta_component_id")].contains(&Some(name.text.as_str()))
             }
+            Self::Workload(workload) => workload.matches(labels),
+            // Their targets are found by the pool and by the series.
+            Self::Monitor(_) | Self::Any => false,
             Self::Selector(selector) => {
                 selector.matches(|name| if name == "job" { job } else { selectable(labels, name) })
             }
@@ -200,6 +217,8 @@ mod tests {
             "http://10.0.0.1:80/m?a=b",
             "pods",
             "app=store,job=pods",
+            "ns/shop",
+            "sts/web",
         ] {
             assert!(matches(text), "{text}");
         }

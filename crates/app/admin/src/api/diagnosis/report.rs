@@ -146,6 +146,11 @@ impl Step {
         Self { remedy: remedy.into(), ..self }
     }
 
+    /// Appends a sentence to the remedy.
+    pub(crate) fn add_remedy(&mut self, sentence: &str) {
+        self.remedy = format!("{} {sentence}", self.remedy).trim_start().to_owned();
+    }
+
     /// Returns the text and the location.
     #[must_use]
     pub fn description(&self) -> String {

@@ -12,7 +12,7 @@ use crate::api::peer_query;
 /// The kind of the peer request.
 pub(super) const REQUEST_KIND: &str = "explain.response";
 /// The size of the displayed part of a response, which is about 10,000 lines.
-const MAX_BYTES: usize = 1 << 20;
+pub(super) const MAX_BYTES: usize = 1 << 20;
 /// The number of requests outside the schedule that a node sends at once.
 pub(super) const MAX_REQUESTS: usize = 4;
 /// How long a request waits for others to finish.

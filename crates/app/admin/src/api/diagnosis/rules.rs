@@ -7,6 +7,7 @@ use model::relabel::{Action, Config, NameScheme, Rule};
 use model::{LabelsBuilder, Truncated};
 
 use super::query::visible;
+use super::unscraped::JobFit;
 
 /// The number of input values that a description quotes.
 const MAX_VALUES: usize = 5;
@@ -23,9 +24,55 @@ pub(super) struct DroppingRule {
     pub index: usize,
     pub config: Config,
     /// The number of `keep` rules before it. The more a target passes, the likelier the job is meant for it.
-    pub passed_filters: usize,
+    passed_filters: usize,
+    /// The state of the pod, if the rule filters by it.
+    pod_state: Option<PodState>,
     /// The inputs of the rule.
     values: BTreeSet<String>,
+}
+
+/// A state in which pods are usually not scraped.
+#[derive(Clone, Copy)]
+enum PodState {
+    Pending,
+    NotReady,
+    Completed,
+    Failed,
+}
+
+impl PodState {
+    /// Returns the state of a target's pod, if `config` reads it.
+    fn read(config: &Config, labels: &LabelsBuilder) -> Option<Self> {
+        let inputs = config.source_labels.iter().filter(|name| name.starts_with("__meta_kubernetes_"));
+        let mut readiness = inputs.clone().filter(|name| name.ends_with("_ready")).peekable();
+        if readiness.peek().is_none() && !inputs.clone().any(|name| name.ends_with("_pod_phase")) {
+            return None;
+        }
+
+        match labels.get("__meta_kubernetes_pod_phase") {
+            Some("Pending") => Some(Self::Pending),
+            Some("Succeeded") => Some(Self::Completed),
+            Some("Failed") => Some(Self::Failed),
+            _ => readiness.any(|name| labels.get(name) != Some("true")).then_some(Self::NotReady),
+        }
+    }
+
+    const fn description(self) -> &'static str {
+        match self {
+            Self::Pending => "the pod is pending",
+            Self::NotReady => "the pod is not ready",
+            Self::Completed => "the pod has completed",
+            Self::Failed => "the pod has failed",
+        }
+    }
+
+    const fn remedy(self) -> &'static str {
+        match self {
+            Self::Pending | Self::Failed => "Check with kubectl describe why the pod is not running.",
+            Self::NotReady => "Check its readiness probe with kubectl describe.",
+            Self::Completed => "Only running pods can be scraped; a short job should push its metrics.",
+        }
+    }
 }
 
 impl RuleChain {
@@ -75,7 +122,11 @@ impl RuleChain {
         let values = dropped.iter().filter(|(at, _)| *at == index).map(|(_, labels)| input(labels)).collect();
         let passed_filters =
             self.configs().take(index).filter(|config| config.action == Action::Keep).count();
-        Some(DroppingRule { index, config, passed_filters, values })
+        let pod_state = dropped
+            .iter()
+            .find(|(at, _)| *at == index)
+            .and_then(|(_, labels)| PodState::read(&config, labels));
+        Some(DroppingRule { index, config, passed_filters, pod_state, values })
     }
 }
 
@@ -91,6 +142,10 @@ impl DroppingRule {
     /// Describes the rule and its input.
     pub fn describe(&self) -> String {
         let rule = describe(&self.config);
+        if let Some(state) = self.pod_state {
+            return format!("{} ({rule})", state.description());
+        }
+
         match self.values() {
             _ if !is_filter(&self.config) => format!("{rule}, which removes __address__"),
             Some(values) => format!("{rule}, and the value is {values}"),
@@ -98,9 +153,33 @@ impl DroppingRule {
         }
     }
 
+    fn reads(&self, part: &str) -> bool {
+        self.config.source_labels.iter().any(|name| name.contains(part))
+    }
+
+    /// Estimates whether the rule's job is meant for the target.
+    pub fn fit(&self) -> JobFit {
+        let is_keep = self.config.action == Action::Keep;
+        let is_flag =
+            self.reads("_labelpresent_") || (self.reads("_label_") && self.config.regex.contains("true"));
+        let is_opt_in = is_keep && (self.reads("_annotation") || is_flag);
+
+        let names_object = self.reads("_service_name") || self.reads("_pod_name") || self.reads("_label_");
+        let is_fixed = is_keep && !is_opt_in && names_object;
+        JobFit { is_general: !is_fixed, passed_filters: self.passed_filters, is_opt_in }
+    }
+
     pub fn remedy(&self) -> &'static str {
-        let reads = |part: &str| self.config.source_labels.iter().any(|name| name.contains(part));
+        if let Some(state) = self.pod_state {
+            return state.remedy();
+        }
+
+        let reads = |part: &str| self.reads(part);
         match self.config.action {
+            Action::KeepEqual if reads("port") || self.config.target_label.contains("port") => {
+                "No declared port of the pod is the requested one. Correct the port annotation, or add that \
+                 containerPort."
+            }
             Action::Keep if reads("_pod_annotation_") => {
                 "Set the annotation on the pods, or change the rule."
             }
@@ -129,5 +208,57 @@ pub(super) const fn remedy(config: &Config) -> &'static str {
     match config.action {
         Action::Keep | Action::LabelKeep => "Extend the rule's regex, which must match the whole value.",
         _ => "Narrow or remove the rule.",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn keep(label: &str, regex: &str) -> Config {
+        let source_labels = vec![format!("__meta_kubernetes_{label}")];
+        Config { source_labels, regex: regex.to_owned(), action: Action::Keep, ..Config::default() }
+    }
+
+    fn dropping_rule(rules: Vec<Config>, phase: &str) -> DroppingRule {
+        let labels = LabelsBuilder::from_iter([
+            ("__address__", "10.0.0.1:80"),
+            ("__meta_kubernetes_namespace", "default"),
+            ("__meta_kubernetes_pod_container_port_number", "80"),
+            ("__meta_kubernetes_pod_phase", phase),
+            ("__meta_kubernetes_pod_ready", "false"),
+        ]);
+        RuleChain::new(rules.into_iter(), NameScheme::Utf8).dropping_rule(vec![labels]).unwrap()
+    }
+
+    #[test]
+    fn opt_in_rule_ranks_above_a_rule_for_one_object() {
+        let fit = |rules| dropping_rule(rules, "Running").fit();
+        let opt_in = fit(vec![keep("pod_annotation_prometheus_io_scrape", "true")]);
+
+        assert!(opt_in > fit(vec![keep("namespace", "default"), keep("service_name", "kubernetes")]));
+        assert!(opt_in > fit(vec![keep("namespace", "monitoring")]));
+        assert!(opt_in < fit(vec![keep("namespace", "default"), keep("pod_ready", "true")]));
+    }
+
+    #[test]
+    fn state_of_the_pod_replaces_advice_on_the_regex() {
+        for (phase, state) in [("Running", "is not ready"), ("Succeeded", "has completed")] {
+            let rule = dropping_rule(vec![keep("pod_ready", "true")], phase);
+
+            assert!(rule.describe().contains(state) && !rule.remedy().contains("regex"), "{phase}");
+        }
+    }
+
+    #[test]
+    fn unequal_ports_point_to_the_annotation() {
+        let rule = Config {
+            source_labels: vec!["__meta_kubernetes_pod_container_port_number".to_owned()],
+            target_label: "__tmp_port".to_owned(),
+            action: Action::KeepEqual,
+            ..Config::default()
+        };
+
+        assert!(dropping_rule(vec![rule], "Running").remedy().contains("port annotation"));
     }
 }

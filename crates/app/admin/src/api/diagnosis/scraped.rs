@@ -21,12 +21,13 @@ struct TracedTarget {
 }
 
 impl TracedTarget {
-    async fn update(&mut self, api: &Api, request: &TraceRequest) {
+    async fn update(&mut self, api: &Api, request: &TraceRequest, subject: Option<&str>) {
         let request = TraceRequest { target: self.found.target.clone(), ..request.clone() };
 
-        self.trace = match &self.found.owner {
-            Ok(node) => trace::on_node(api, node, request).await,
-            Err(step) => Trace::ending_at(step.clone()),
+        self.trace = match (&self.found.owner, subject) {
+            (Ok(node), None) => trace::on_node(api, node, request).await,
+            (Ok(node), Some(subject)) => trace::related_on_node(api, node, request, subject).await,
+            (Err(step), _) => Trace::ending_at(step.clone()),
         };
     }
 
@@ -47,14 +48,16 @@ impl TracedTarget {
     }
 }
 
-/// Returns the diagnosis of the most relevant target, or `None` if there are no targets.
+/// Returns the diagnosis of the most relevant target, or `None` if there are no targets. With the query
+/// of a `subject`, only the series that describe it are followed.
 pub(super) async fn diagnose(
     api: &Api,
     components: &[ComponentInfo],
     matches: Matches,
     metric: &str,
+    subject: Option<&str>,
 ) -> Option<Diagnosis> {
-    let mut targets = trace_all(api, matches.first, metric).await;
+    let mut targets = trace_all(api, matches.first, metric, subject).await;
     let followed = targets.len();
     mark_collisions(&mut targets);
 
@@ -76,9 +79,18 @@ pub(super) async fn diagnose(
         );
     }
     if matches.total > followed {
-        let note =
-            format!("Only {followed} of {} matching targets were followed.", number(matches.total as u64));
-        result.remedy = format!("{} {note}", result.remedy).trim_start().to_owned();
+        let total = number(matches.total as u64);
+        result.add_remedy(&format!(
+            "Only {followed} of {total} matching targets were followed, failing ones first."
+        ));
+    }
+    if matches.omitted_down > 0 {
+        let count = number(matches.omitted_down as u64);
+        result
+            .add_remedy(&format!("{count} more are down; list them with collector cluster targets --down."));
+        if result.outcome == Outcome::Sent {
+            result.outcome = Outcome::Unconfirmed;
+        }
     }
 
     targets.sort_by_key(|target| target.result().outcome == Outcome::Sent);
@@ -93,12 +105,12 @@ pub(super) async fn diagnose(
 }
 
 /// Returns the traces, the most relevant first.
-async fn trace_all(api: &Api, matches: Vec<Match>, metric: &str) -> Vec<TracedTarget> {
+async fn trace_all(api: &Api, matches: Vec<Match>, metric: &str, subject: Option<&str>) -> Vec<TracedTarget> {
     let mut targets: Vec<_> =
         matches.into_iter().map(|found| TracedTarget { found, trace: Trace::default() }).collect();
     let mut request = TraceRequest { metric: metric.to_owned(), ..TraceRequest::default() };
 
-    let updates: Vec<_> = targets.iter_mut().map(|target| target.update(api, &request)).collect();
+    let updates: Vec<_> = targets.iter_mut().map(|target| target.update(api, &request, subject)).collect();
     join_all(updates).await;
     targets.sort_by_key(TracedTarget::rank);
 
@@ -108,7 +120,7 @@ async fn trace_all(api: &Api, matches: Vec<Match>, metric: &str) -> Vec<TracedTa
     let mut updates = Vec::new();
     for target in &mut targets {
         if target.trace.needs_scrape && updates.len() < MAX_REQUESTS && endpoints.insert(target.endpoint()) {
-            updates.push(target.update(api, &request));
+            updates.push(target.update(api, &request, subject));
         }
     }
     join_all(updates).await;

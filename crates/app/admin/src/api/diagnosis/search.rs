@@ -1,24 +1,24 @@
 //! Finds the scraped targets of a subject, and their owners.
 
-use std::collections::BTreeMap;
-
+use component::is_same_or_subcomponent;
 use model::{LabelsBuilder, LazyLabels};
 use runtime::ComponentInfo;
 use scrape::{PoolTargets, TargetStub};
-use serde::Deserialize as _;
 
 use super::job::{Job, TargetRef};
-use super::query::{ADDRESS, NAMESPACE, POD, SERVICE, first_of};
+use super::query::{ADDRESS, NAMESPACE, POD, SERVICE, TargetQuery, first_of};
 use super::report::{Outcome, Stage, Step};
 use super::subject::{MAX_NAMESPACES, Subject};
+use super::survey::{OwnedTarget, Sample, Survey};
 use super::trace::unreachable_owner;
 use crate::Api;
-use crate::api::listing::{self, TargetFilter};
 use crate::api::ownership::View;
 use crate::api::{explain, origin, targets};
 
 /// The number of targets that are followed. Further matches are only counted.
-const MAX_TARGETS: usize = 20;
+pub(super) const MAX_TARGETS: usize = 20;
+/// The share of those for each kind of failing target. The rest shows whether other targets are sent.
+const MAX_PER_KIND: usize = 6;
 
 /// A matching target.
 pub(super) struct Match {
@@ -29,7 +29,7 @@ pub(super) struct Match {
     pub owner: Result<String, Step>,
     /// `None` unless the cluster assigns the target.
     claim_domain: Option<String>,
-    /// `None` if only another node discovers the target.
+    /// `None` if the owner has reported the target.
     source: Option<LazyLabels>,
 }
 
@@ -38,6 +38,68 @@ pub(super) struct Match {
 pub(super) struct Matches {
     pub first: Vec<Match>,
     pub total: usize,
+    /// The number of matches that are down, and are not among the first.
+    pub omitted_down: usize,
+}
+
+/// The matching targets in this node's lists, whose health is unknown.
+#[derive(Default)]
+pub(super) struct KnownTargets {
+    matches: Matches,
+    /// The targets of the pods that have a failing one.
+    siblings: Vec<Match>,
+}
+
+impl From<Sample> for Matches {
+    fn from(sample: Sample) -> Self {
+        Self {
+            first: sample.first.into_iter().map(Match::from).collect(),
+            total: sample.total,
+            omitted_down: 0,
+        }
+    }
+}
+
+impl Matches {
+    /// Chooses the targets to follow, failing ones first. `known` adds those that no owner has reported.
+    pub fn choose(down: Sample, survey: &mut Survey, known: KnownTargets) -> Self {
+        let [limited, exposing, lacking] = [&mut survey.limited, &mut survey.exposing, &mut survey.lacking]
+            .map(|sample| Self::from(std::mem::take(sample)));
+        let total = known.matches.total.max(down.total + limited.total + exposing.total + lacking.total);
+
+        let mut failing: Vec<Match> = down.first.iter().cloned().map(Match::from).collect();
+        let further_failing = failing.split_off(failing.len().min(MAX_PER_KIND));
+        let mut limited = limited.first;
+        let further_limited = limited.split_off(limited.len().min(MAX_PER_KIND));
+
+        let groups = [
+            failing,
+            known.siblings,
+            limited,
+            exposing.first,
+            further_failing,
+            further_limited,
+            lacking.first,
+            known.matches.first,
+        ];
+        let mut first: Vec<Match> = Vec::new();
+        for found in groups.into_iter().flatten() {
+            if first.len() < MAX_TARGETS && !first.iter().any(|other| other.is_same(&found)) {
+                first.push(found);
+            }
+        }
+
+        let is_followed =
+            |owned: &&OwnedTarget| first.iter().any(|found| found.target.is_same(&owned.target));
+        let omitted_down = down.total.saturating_sub(down.first.iter().filter(is_followed).count());
+        Self { total: total.max(first.len()), first, omitted_down }
+    }
+}
+
+impl From<OwnedTarget> for Match {
+    fn from(OwnedTarget { target, instance, node }: OwnedTarget) -> Self {
+        Self { target, instance, owner: Ok(node), claim_domain: None, source: None }
+    }
 }
 
 impl Match {
@@ -52,12 +114,31 @@ impl Match {
         }
     }
 
+    /// The labels of a target can differ between its owner and this node, so only the key relates those two.
+    fn is_same(&self, other: &Self) -> bool {
+        if self.source.is_some() == other.source.is_some() {
+            return self.target.is_same(&other.target);
+        }
+        self.target.key == other.target.key && self.target.pool == other.target.pool
+    }
+
+    /// Returns the labels with which this node discovers the target, if it does.
+    fn source(&self, api: &Api) -> Option<LazyLabels> {
+        self.source.clone().or_else(|| {
+            let pools = api.targets.pools();
+            let pool = pools.iter().find(|pool| pool.pool == self.target.pool)?;
+            let stub = pool.known.iter().find(|stub| stub.claim_key().0 == self.target.key)?;
+            Some(stub.discovered().clone())
+        })
+    }
+
     /// Returns the steps up to the owner, which every node knows.
     pub fn steps(&self, api: &Api, components: &[ComponentInfo]) -> Vec<Step> {
         let pool = &self.target.pool;
         let mut steps = Vec::new();
 
-        for hop in self.source.iter().flat_map(|source| origin::trace_path(&api.controller, pool, source)) {
+        let source = self.source(api);
+        for hop in source.iter().flat_map(|source| origin::trace_path(&api.controller, pool, source)) {
             let (stage, verb) = if hop.example.is_some() {
                 (Stage::TargetRules, "keeps")
             } else {
@@ -87,53 +168,96 @@ impl Match {
     }
 }
 
-fn instance(labels: &LabelsBuilder) -> String {
+/// Returns the pod of a target, or else its instance.
+pub(super) fn instance(labels: &LabelsBuilder) -> String {
     let name = first_of(labels, &POD).or(labels.get("instance")).or(labels.get(ADDRESS));
     scrape::redact_value(name.unwrap_or_default()).into_owned()
 }
 
+/// Matches the targets of one pool.
+pub(super) struct PoolFilter {
+    job: Option<String>,
+    /// Whether the query names the pool, its component or its monitor.
+    is_named: bool,
+}
+
+impl PoolFilter {
+    pub fn new(api: &Api, subject: &Subject<'_>, pool: &str) -> Self {
+        let job = api.targets.inspect(pool).map(|(_, inspector)| inspector.config().job_name.clone());
+        let is_named = match subject.query {
+            TargetQuery::Name(name) => is_same_or_subcomponent(pool, &name.text),
+            TargetQuery::Monitor(monitor) => monitor.namespace_of_pool(pool).is_some(),
+            _ => false,
+        };
+        Self { job, is_named }
+    }
+
+    pub fn matches(&self, subject: &Subject<'_>, labels: &LabelsBuilder) -> bool {
+        self.is_named || subject.matches(labels, self.job.as_deref())
+    }
+}
+
 /// Searches the targets that this node knows, one at a time.
-pub(super) fn find(api: &Api, subject: &mut Subject<'_>) -> Matches {
-    let name = subject.query.name();
-    let mut matches = Matches::default();
+pub(super) fn find(api: &Api, subject: &mut Subject<'_>, down: &Sample) -> KnownTargets {
+    let query = subject.query;
+    let mut known = KnownTargets::default();
+    subject.list_pods();
 
     // Further replicas have the same targets.
     for pool in
         api.targets.pools().iter().filter(|pool| cluster::domain_without_rank(&pool.pool) == pool.pool)
     {
-        let job = api.targets.inspect(&pool.pool).map(|(_, inspector)| inspector.config().job_name.clone());
-        let is_named = name.is_some_and(|name| name.text == pool.pool);
-        job.iter().for_each(|job| subject.suggestions.offer(job));
+        let filter = PoolFilter::new(api, subject, &pool.pool);
+        filter.job.iter().for_each(|job| subject.suggestions.offer(job));
+
+        let failing = down.first.iter().take(MAX_PER_KIND).filter(|owned| owned.target.pool == pool.pool);
+        let failing: Vec<&OwnedTarget> = failing.collect();
+        if matches!(query, TargetQuery::Any) && failing.is_empty() {
+            continue;
+        }
 
         for stub in pool.known.iter() {
             let labels = subject.labels_of(stub.discovered());
             subject.mark_scraped(&labels);
 
-            if !is_named && !subject.matches(&labels, job.as_deref()) {
+            let is_match = filter.matches(subject, &labels);
+            if !is_match && !matches!(query, TargetQuery::Any) {
                 offer_names(subject, &labels);
                 continue;
             }
-
-            if let Some(url) = name.filter(|name| name.has_path()).map(|name| name.text.as_str())
-                && !stub.target().url.contains(url)
-                && !["instance", "__param_target"].iter().any(|label| labels.get(label) == Some(url))
-            {
+            if !subject.has_path_of(&labels, || stub.target().url.to_string()) {
                 subject.suggestions.offer(&stub.target().url);
                 continue;
             }
 
-            if name.is_some_and(|name| name.is_object_of(&labels))
-                && subject.namespaces.len() < MAX_NAMESPACES
-            {
-                subject.namespaces.extend(first_of(&labels, &NAMESPACE).map(str::to_owned));
+            let is_sibling = |owned: &&OwnedTarget| {
+                first_of(&labels, &POD) == Some(owned.instance.as_str())
+                    && stub.claim_key().0 != owned.target.key
+            };
+            if known.siblings.len() < MAX_PER_KIND && failing.iter().any(is_sibling) {
+                known.siblings.push(Match::new(api, pool, stub));
             }
-            matches.total += 1;
-            if matches.first.len() < MAX_TARGETS {
-                matches.first.push(Match::new(api, pool, stub));
+            if !is_match {
+                continue;
+            }
+
+            let namespace = match query {
+                TargetQuery::Name(name) if name.is_object_of(&labels) => first_of(&labels, &NAMESPACE),
+                TargetQuery::Workload(_) => first_of(&labels, &NAMESPACE),
+                TargetQuery::Monitor(monitor) => monitor.namespace_of_pool(&pool.pool),
+                _ => None,
+            };
+            if subject.namespaces.len() < MAX_NAMESPACES {
+                subject.namespaces.extend(namespace.map(str::to_owned));
+            }
+
+            known.matches.total += 1;
+            if known.matches.first.len() < MAX_TARGETS {
+                known.matches.first.push(Match::new(api, pool, stub));
             }
         }
     }
-    matches
+    known
 }
 
 fn offer_names(subject: &mut Subject<'_>, labels: &LabelsBuilder) {
@@ -153,49 +277,12 @@ fn offer_names(subject: &mut Subject<'_>, labels: &LabelsBuilder) {
     }
 }
 
-/// Searches the jobs in which each node discovers its own targets, as in a DaemonSet.
-pub(super) async fn find_on_peers(api: &Api, subject: &Subject<'_>) -> (Matches, Vec<String>) {
-    if api.cluster.is_none() || api.targets.local_targets().iter().all(|pool| pool.is_shared) {
-        return (Matches::default(), Vec::new());
-    }
-
-    let filter = TargetFilter {
-        q: subject.query.search_words(),
-        rows: MAX_TARGETS,
-        is_whole: true,
-        ..TargetFilter::default()
-    };
-    let (listing, warnings) = listing::cluster_wide(api, &filter).await;
-
-    let mut first = Vec::new();
-    for row in
-        listing.rows.into_iter().filter(|row| *row.node != *api.name && !api.targets.is_shared(&row.pool))
-    {
-        let discovered =
-            BTreeMap::<String, String>::deserialize(&row.whole["discoveredLabels"]).unwrap_or_default();
-        let labels = LabelsBuilder::from_iter(discovered);
-        let Ok(key) = u64::from_str_radix(&row.key, 16) else { continue };
-
-        if subject.matches(&labels, Some(&row.job)) {
-            let target = TargetRef { pool: row.pool, key, url: row.url, id: 0 };
-            first.push(Match {
-                target,
-                instance: instance(&labels),
-                owner: Ok(row.node),
-                claim_domain: None,
-                source: None,
-            });
-        }
-    }
-    (Matches { total: first.len(), first }, warnings)
-}
-
-/// Sets the owners of the targets that the cluster assigns. Returns warnings about unresponsive nodes.
-pub(super) async fn find_owners(api: &Api, matches: &mut [Match]) -> Vec<String> {
+/// Sets the owners of the targets that the cluster assigns, and that no owner has reported.
+pub(super) async fn find_owners(api: &Api, matches: &mut [Match]) {
     let keys: Vec<_> =
         matches.iter().filter_map(|found| Some((found.claim_domain.clone()?, found.target.key))).collect();
     if keys.is_empty() {
-        return Vec::new();
+        return;
     }
 
     let (by_node, warnings) = explain::query_views(api, &keys).await;
@@ -206,7 +293,6 @@ pub(super) async fn find_owners(api: &Api, matches: &mut [Match]) -> Vec<String>
         found.owner =
             holder.ok_or_else(|| missing_owner(api, &found.target.url, &views, !warnings.is_empty()));
     }
-    warnings
 }
 
 fn missing_owner(api: &Api, url: &str, views: &[&View], is_partial: bool) -> Step {
@@ -220,4 +306,27 @@ fn missing_owner(api: &Api, url: &str, views: &[&View], is_partial: bool) -> Ste
         None => Step::new(Stage::Owner, Outcome::Pending, format!("{url} is being assigned to a node")),
     };
     step.with_remedy("If this lasts, check the cluster with collector cluster nodes.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sample(keys: std::ops::Range<u64>, total: usize) -> Sample {
+        let owned =
+            |key| OwnedTarget { target: TargetRef { key, ..TargetRef::default() }, ..OwnedTarget::default() };
+        Sample { total, first: keys.map(owned).collect() }
+    }
+
+    #[test]
+    fn failing_targets_are_followed_first_but_not_alone() {
+        let mut survey = Survey::default();
+        survey.exposing.merge(sample(100..120, 5_000));
+
+        let matches = Matches::choose(sample(0..20, 30), &mut survey, KnownTargets::default());
+
+        let keys: Vec<u64> = matches.first.iter().map(|found| found.target.key).collect();
+        assert_eq!(keys, Vec::from_iter((0..6).chain(100..114)));
+        assert_eq!((matches.total, matches.omitted_down), (5_030, 24));
+    }
 }

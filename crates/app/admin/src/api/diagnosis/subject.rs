@@ -1,6 +1,6 @@
 //! Resolves a query to Kubernetes objects. The watches also have the objects that produce no target.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(super) const MAX_NAMESPACES: usize = 10;
 /// The number of pods of a Service or a selector that are searched by name.
 const MAX_PODS: usize = 1_000;
 /// The number of matching label sets that are examined in one list.
-const MAX_MEMBERS: usize = 64;
+pub(super) const MAX_MEMBERS: usize = 64;
 
 /// A pod or a Service.
 pub(super) struct KubernetesObject {
@@ -64,7 +64,11 @@ pub(super) struct Subject<'a> {
     /// The namespaces that have an object with the name.
     pub namespaces: BTreeSet<String>,
     /// The pods that match in addition to the query, in the namespace of `objects`.
-    pods: BTreeSet<String>,
+    pub pods: BTreeSet<String>,
+    /// The Kubernetes node, if the subject is one pod.
+    pub node: Option<String>,
+    /// The namespaces of the first pods that match a selector or a workload, by the name of the pod.
+    pub listed_pods: BTreeMap<String, BTreeSet<String>>,
     /// The first pods that match a selector, as `namespace/name`. The search removes those with a target.
     pub unscraped_pods: BTreeSet<String>,
     pub suggestions: Suggestions<'a>,
@@ -78,19 +82,64 @@ impl<'a> Subject<'a> {
             objects: Vec::new(),
             namespaces: BTreeSet::new(),
             pods: BTreeSet::new(),
+            node: None,
+            listed_pods: BTreeMap::new(),
             unscraped_pods: BTreeSet::new(),
             suggestions: Suggestions::new(query.name().map_or("", |name| name.object.as_str())),
         };
-        let Some(name) = query.name() else {
-            return Self { unscraped_pods: selected_pods(query), ..subject };
-        };
+        let Some(name) = query.name() else { return subject };
 
         if let Some(pod) = subject.find::<Pod>(ObjectKind::Pod, name) {
+            subject.node = Some(pod.spec.node_name.to_string());
             subject.add_pod(&pod);
         } else if let Some(service) = subject.find::<Service>(ObjectKind::Service, name) {
             subject.add_service(&service);
         }
         subject
+    }
+
+    /// Resolves a query for matching series. They lack most labels of their pod, so a selector on those needs
+    /// the names of the pods.
+    pub fn for_series(query: &'a TargetQuery, text: &str) -> Self {
+        let mut subject = Self::resolve(query, text);
+
+        if let TargetQuery::Selector(selector) = query
+            && selector.matchers().any(|(label, ..)| label != "namespace" && label != "pod")
+        {
+            subject.list_pods();
+        }
+        subject
+    }
+
+    /// Whether Kubernetes is known to have a pod or a Service of the subject.
+    pub fn exists(&self) -> bool {
+        !self.objects.is_empty() || !self.listed_pods.is_empty()
+    }
+
+    /// Lists the pods of a selector or a workload, which derives the labels of all pods.
+    pub fn list_pods(&mut self) {
+        if matches!(self.query, TargetQuery::Selector(_) | TargetQuery::Workload(_)) {
+            self.unscraped_pods = selected_pods(self.query);
+        }
+        for (namespace, pod) in self.unscraped_pods.iter().filter_map(|pod| pod.split_once('/')) {
+            self.listed_pods.entry(pod.to_owned()).or_default().insert(namespace.to_owned());
+        }
+
+        if matches!(self.query, TargetQuery::Workload(_)) {
+            let namespaces: BTreeSet<&String> = self.listed_pods.values().flatten().collect();
+            self.namespaces = namespaces.into_iter().take(MAX_NAMESPACES).cloned().collect();
+        }
+    }
+
+    /// Returns false if the query is a URL whose path excludes this target of its address.
+    pub fn has_path_of(&self, labels: &LabelsBuilder, url: impl FnOnce() -> String) -> bool {
+        let Some(text) = self.query.name().filter(|name| name.has_path()).map(|name| name.text.as_str())
+        else {
+            return true;
+        };
+
+        url().contains(text)
+            || ["instance", "__param_target"].iter().any(|label| labels.get(label) == Some(text))
     }
 
     /// Records that the pod with these labels has a target.

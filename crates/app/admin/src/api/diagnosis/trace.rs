@@ -12,18 +12,21 @@ use serde::{Deserialize, Serialize};
 
 use super::job::{Job, TargetRef};
 use super::pipeline::{OperationId, Pipeline, PipelineBuilder};
+use super::query::TargetQuery;
 use super::report::{Diagnosis, Outcome, Stage, Step};
+use super::series::{SUFFIXES, is_of_metric};
+use super::subject::Subject;
 use super::suggestions::Suggestions;
 use super::tally::Tally;
-use super::{rejections, response};
+use super::{exporter, rejections, response, timestamps};
 use crate::api::{delivery, peer_query};
 use crate::ui::number;
 use crate::{Api, advice};
 
 /// The kind of the peer request.
 pub(super) const REQUEST_KIND: &str = "explain.trace";
-/// The suffixes of the series of a histogram or summary, which are found by the name of the family.
-const SUFFIXES: [&str; 4] = ["", "_bucket", "_sum", "_count"];
+/// The same for the series about a subject, which 1.2.0 would ignore.
+pub(super) const RELATED_REQUEST_KIND: &str = "explain.related";
 /// How long the series of one target are followed.
 const TIME_LIMIT: Duration = Duration::from_secs(1);
 /// The number of series that are followed however busy the node is.
@@ -40,6 +43,15 @@ pub(crate) struct TraceRequest {
     pub metric: String,
     /// Whether the owner may send a request to the target.
     pub may_scrape: bool,
+}
+
+/// The body of the peer request for a target that reports on others.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+pub(super) struct RelatedRequest {
+    trace: TraceRequest,
+    /// The query that the series must describe.
+    subject: String,
 }
 
 /// The peer response.
@@ -65,6 +77,15 @@ pub(crate) async fn on_node(api: &Api, node: &str, request: TraceRequest) -> Tra
     result.unwrap_or_else(|error| Trace::ending_at(unreachable_owner(node, &url, &error)))
 }
 
+/// Traces those series of a target on `node` that describe `subject`.
+pub(super) async fn related_on_node(api: &Api, node: &str, trace: TraceRequest, subject: &str) -> Trace {
+    let url = trace.target.url.clone();
+    let request = RelatedRequest { trace, subject: subject.to_owned() };
+    let result = peer_query::call(api, node, RELATED_REQUEST_KIND, request, local_related).await;
+
+    result.unwrap_or_else(|error| Trace::ending_at(unreachable_owner(node, &url, &error)))
+}
+
 pub(super) fn unreachable_owner(node: &str, url: &str, error: &str) -> Step {
     Step::new(
         Stage::Owner,
@@ -76,7 +97,19 @@ pub(super) fn unreachable_owner(node: &str, url: &str, error: &str) -> Step {
 
 /// Traces a target that this node scrapes.
 pub(super) async fn local(api: Api, request: TraceRequest) -> Result<Trace, String> {
-    let (target, inspector) = request.target.find_owned(&api)?;
+    trace(&api, &request, None).await
+}
+
+/// Like [`local`], for the series that describe a subject.
+pub(super) async fn local_related(api: Api, request: RelatedRequest) -> Result<Trace, String> {
+    let query = TargetQuery::parse(&request.subject)?;
+    let subject = Subject::for_series(&query, &request.subject);
+
+    trace(&api, &request.trace, Some(&subject)).await
+}
+
+async fn trace(api: &Api, request: &TraceRequest, subject: Option<&Subject<'_>>) -> Result<Trace, String> {
+    let (target, inspector) = request.target.find_owned(api)?;
     let components = api.controller.components();
     let job = Job::of_pool(&components, &request.target.pool).ok_or("the component was removed")?;
     let status = target.status();
@@ -84,21 +117,22 @@ pub(super) async fn local(api: Api, request: TraceRequest) -> Result<Trace, Stri
     // A target that is down still has `up`.
     let scrape = last_scrape(&target, &status).at(job.location());
     if status.health == Health::Unknown || status.inventory.is_none() {
-        return Ok(Trace::ending_at(first_scrape(&api, &target)));
+        return Ok(Trace::ending_at(first_scrape(api, &target)));
     } else if status.health == Health::Down && !is_report_series(&request.metric) {
         return Ok(Trace::ending_at(scrape));
     }
 
-    let series = TargetSeries::new(&status, &request.metric);
-    let needs_scrape = series.are_incomplete(&target, &inspector);
+    let series = TargetSeries::new(&status, &request.metric, subject);
+    let health_error = exporter::health_error(&components, &target.url);
+    let mut needs_scrape = series.are_incomplete(&target, &inspector);
     let exposed = if needs_scrape && request.may_scrape {
         series.scrape(&target, &inspector).await
     } else {
         Ok(Vec::new())
     };
 
-    let rejections = rejections::local(&api, &components).await;
-    let mut builder = PipelineBuilder::new(&api, &components, &target, inspector.config());
+    let rejections = rejections::local(api, &components).await;
+    let mut builder = PipelineBuilder::new(api, &components, &target, inspector.config());
     builder.statuses = delivery::local_endpoints(&api.controller, &api.flows);
     builder.rejections = rejections;
     let (pipeline, entries) = builder.build(&job);
@@ -115,7 +149,8 @@ pub(super) async fn local(api: Api, request: TraceRequest) -> Result<Trace, Stri
     };
     let gap = gap.map(|text| Step::new(Stage::Response, Outcome::Unconfirmed, text));
 
-    let mut diagnosis = if walk.tally.is_empty() || (status.samples == 0 && request.metric.is_empty()) {
+    let is_absent = walk.tally.is_empty();
+    let mut diagnosis = if is_absent || (status.samples == 0 && request.metric.is_empty()) {
         Diagnosis::ending_at(Vec::new(), series.absence(&target, gap).at(job.location()))
     } else {
         let mut diagnosis = walk.tally.into_diagnosis(&walk.pipeline, &request.metric, &target.url);
@@ -131,8 +166,49 @@ pub(super) async fn local(api: Api, request: TraceRequest) -> Result<Trace, Stri
         );
         diagnosis.result = step.at(job.location()).with_remedy("Correct these samples at the target.");
     }
+
+    // The values of an exporter's status series and the timestamps of samples are not stored.
+    let mut failure = is_absent
+        .then(|| exporter::disabled_collector(series.iter(), &request.metric))
+        .flatten()
+        .or(health_error);
+    let may_be_incomplete = is_absent || request.metric.is_empty();
+    if failure.is_none() && may_be_incomplete && series.has_status() {
+        needs_scrape = true;
+        if request.may_scrape {
+            failure = series.status_error(&target, &inspector).await;
+        }
+    }
+    if let Some(failure) = failure {
+        add_exporter_failure(&mut diagnosis, failure, &request.metric, is_absent);
+    }
+
+    let is_sent = diagnosis.result.outcome == Outcome::Sent;
+    if is_sent && !request.metric.is_empty() && timestamps::are_exposed(api, &target) {
+        needs_scrape = true;
+        if request.may_scrape
+            && let Some(note) = timestamps::describe_age(&target, &inspector, &request.metric).await
+        {
+            diagnosis.result.add_remedy(&note);
+        }
+    }
+
     diagnosis.steps.insert(0, scrape);
     Ok(Trace { diagnosis, needs_scrape: needs_scrape && !request.may_scrape })
+}
+
+/// Puts the failure of an exporter into the result, unless the series are lost for another reason.
+fn add_exporter_failure(diagnosis: &mut Diagnosis, failure: Step, metric: &str, is_absent: bool) {
+    let result = &mut diagnosis.result;
+
+    if is_absent && !metric.is_empty() {
+        *result = Step { text: format!("{metric} is not exposed, and {}", failure.text), ..failure.clone() };
+    } else if result.outcome == Outcome::Sent && metric.is_empty() {
+        *result = Step { outcome: Outcome::Partial, ..failure.clone() };
+    } else if result.outcome == Outcome::Sent {
+        result.add_remedy(&format!("Other metrics may be missing: {}.", failure.text));
+    }
+    diagnosis.steps.insert(0, failure);
 }
 
 fn first_scrape(api: &Api, target: &Target) -> Step {
@@ -174,21 +250,42 @@ struct TargetSeries<'a> {
     layouts: Vec<Arc<Layout>>,
     /// The requested metric, or empty for all.
     metric: &'a str,
+    /// What the series must describe, if the target reports on others.
+    subject: Option<&'a Subject<'a>>,
 }
 
 impl<'a> TargetSeries<'a> {
-    fn new(status: &'a TargetStatus, metric: &'a str) -> Self {
+    fn new(status: &'a TargetStatus, metric: &'a str, subject: Option<&'a Subject<'a>>) -> Self {
         let layouts = status.inventory.iter().flat_map(|inventory| inventory.layouts()).cloned().collect();
-        Self { status, layouts, metric }
+        Self { status, layouts, metric, subject }
     }
 
     fn iter(&self) -> impl Iterator<Item = SeriesRef<'_>> {
-        self.layouts.iter().flat_map(|layout| layout.iter())
+        self.layouts.iter().flat_map(|layout| layout.iter()).filter(move |series| self.is_relevant(*series))
+    }
+
+    fn is_relevant(&self, series: SeriesRef<'_>) -> bool {
+        self.subject.is_none_or(|subject| subject.is_described_by(series))
+    }
+
+    fn has_status(&self) -> bool {
+        self.iter().any(|series| exporter::is_status(series, self.metric))
+    }
+
+    /// Requests the status series of an exporter, and returns the failure that they report.
+    async fn status_error(&self, target: &Target, inspector: &JobInspector) -> Option<Step> {
+        let batches = scrape_matching(target, inspector, Some(exporter::status_pattern())).await.ok()?;
+
+        for (series, _, value) in batches.iter().flat_map(Batch::iter) {
+            if let Some(error) = exporter::status_error(series, value, self.metric, &target.url) {
+                return Some(error);
+            }
+        }
+        None
     }
 
     fn is_requested(&self, name: &str) -> bool {
-        self.metric.is_empty()
-            || name.strip_prefix(self.metric).is_some_and(|suffix| SUFFIXES.contains(&suffix))
+        is_of_metric(self.metric, name)
     }
 
     /// Whether the scrape has dropped samples of the metric, such as those with invalid timestamps.
@@ -222,16 +319,9 @@ impl<'a> TargetSeries<'a> {
 
     /// Requests the series of the metric from the target.
     async fn scrape(&self, target: &Target, inspector: &JobInspector) -> Result<Vec<Batch>, String> {
-        let filter = (!self.metric.is_empty()).then(|| Config {
-            source_labels: vec![METRIC_NAME.to_owned()],
-            regex: format!("{}({})", regex::escape(self.metric), SUFFIXES.join("|")),
-            action: Action::Keep,
-            ..Config::default()
-        });
-        let filter = Rules::new(Vec::from_iter(filter)).map_err(|error| error.to_string())?;
-
-        let _permit = response::acquire_permit().await?;
-        inspector.exposed_series(target, filter).await.map_err(|error| error.to_string())
+        let pattern = (!self.metric.is_empty())
+            .then(|| format!("{}({})", regex::escape(self.metric), SUFFIXES.join("|")));
+        scrape_matching(target, inspector, pattern).await
     }
 
     /// Reports that the metric was not found. `gap` is the reason why that is uncertain.
@@ -263,6 +353,24 @@ impl<'a> TargetSeries<'a> {
     }
 }
 
+/// Requests the series whose names match `pattern` from a target, or else all.
+async fn scrape_matching(
+    target: &Target,
+    inspector: &JobInspector,
+    pattern: Option<String>,
+) -> Result<Vec<Batch>, String> {
+    let filter = pattern.map(|regex| Config {
+        source_labels: vec![METRIC_NAME.to_owned()],
+        regex,
+        action: Action::Keep,
+        ..Config::default()
+    });
+    let filter = Rules::new(Vec::from_iter(filter)).map_err(|error| error.to_string())?;
+
+    let _permit = response::acquire_permit().await?;
+    inspector.exposed_series(target, filter).await.map_err(|error| error.to_string())
+}
+
 /// Follows series through a pipeline, within the time limit.
 struct Walk {
     pipeline: Pipeline,
@@ -282,7 +390,9 @@ impl Walk {
         after_job: &[OperationId],
     ) {
         for batch in exposed {
-            for (row, series) in (0..).zip(batch.layout.iter()) {
+            for (row, series) in
+                (0..).zip(batch.layout.iter()).filter(|(_, series)| scraped.is_relevant(*series))
+            {
                 if batch.details.as_deref().is_some_and(|details| details.histogram(row).is_some()) {
                     self.pipeline.native_histograms.insert(series.metric_name().to_owned());
                 }

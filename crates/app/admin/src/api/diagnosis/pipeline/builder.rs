@@ -1,6 +1,7 @@
 //! Builds a [`Pipeline`] from the arguments of the running components.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use component::{HealthState, MetricsReceiver};
 use model::relabel::NameScheme;
@@ -19,12 +20,14 @@ use crate::api::diagnosis::rejections::Rejection;
 use crate::api::diagnosis::report::{Outcome, Stage, Step};
 use crate::api::diagnosis::rules::{self, RuleChain};
 
-/// Builds the pipeline of one target.
+/// Builds the pipeline of one target, or the writers alone.
 pub(crate) struct PipelineBuilder<'a> {
     pub(super) api: &'a Api,
     components: &'a [ComponentInfo],
-    pub(super) target: &'a Target,
-    config: &'a Config,
+    /// The target and its job. Without them, only writers can be built.
+    scrape: Option<(&'a Target, &'a Config)>,
+    /// The time between the samples of a series.
+    pub(super) interval: Duration,
     /// The state of this node's queues. Without it, every delivery is unconfirmed.
     pub statuses: Vec<EndpointStatus>,
     pub rejections: Vec<Rejection>,
@@ -48,11 +51,15 @@ impl<'a> PipelineBuilder<'a> {
         target: &'a Target,
         config: &'a Config,
     ) -> Self {
+        Self { scrape: Some((target, config)), ..Self::without_target(api, components, target.interval) }
+    }
+
+    pub fn without_target(api: &'a Api, components: &'a [ComponentInfo], interval: Duration) -> Self {
         Self {
             api,
             components,
-            target,
-            config,
+            scrape: None,
+            interval,
             statuses: Vec::new(),
             rejections: Vec::new(),
             pipeline: Pipeline::default(),
@@ -68,6 +75,17 @@ impl<'a> PipelineBuilder<'a> {
         self.connect(rules, vec![limits]);
         self.connect(limits, scraped.clone());
         (self.pipeline, Entries { exposed: vec![rules], scraped })
+    }
+
+    /// Builds every `prometheus.remote_write`, and returns their first operations by ID.
+    pub fn build_writers(mut self) -> (Pipeline, HashMap<String, OperationId>) {
+        let components = self.components;
+
+        for writer in components.iter().filter(|component| component.name == "prometheus.remote_write") {
+            let operation = self.add_component(writer);
+            self.added.insert(writer.id.clone(), operation);
+        }
+        (self.pipeline, self.added)
     }
 
     pub(super) fn add_step(&mut self, step: Step) -> StepId {
@@ -126,7 +144,8 @@ impl<'a> PipelineBuilder<'a> {
 
     fn add_job_rules(&mut self, job: &Job<'_>) -> OperationId {
         let api = self.api;
-        let rules = &self.config.rules;
+        let Some((_, config)) = self.scrape else { return self.add_operation(Action::Pass, None) };
+        let rules = &config.rules;
         let names =
             if rules.name_validation == NameValidation::Utf8 { NameScheme::Utf8 } else { NameScheme::Legacy };
         let chain = RuleChain::new(rules.relabeling.configs().cloned(), names);
@@ -143,8 +162,9 @@ impl<'a> PipelineBuilder<'a> {
 
     /// Adds the limits of the scrape. They have admitted exactly the series that the target has now.
     fn add_job_limits(&mut self, job: &Job<'_>) -> OperationId {
-        let status = self.target.status();
-        let has_limit = self.target.series_limit > 0 || self.config.rules.new_series_per_hour_limit > 0;
+        let Some((target, config)) = self.scrape else { return self.add_operation(Action::Pass, None) };
+        let status = target.status();
+        let has_limit = target.series_limit > 0 || config.rules.new_series_per_hour_limit > 0;
         if !has_limit || status.warning.is_empty() {
             return self.add_operation(Action::Pass, None);
         }
@@ -244,7 +264,8 @@ impl<'a> PipelineBuilder<'a> {
     }
 
     fn limit(&mut self, component: &ComponentInfo, arguments: &limit::Arguments) -> Action {
-        let source = SourceId { key: self.target.key, replica: self.config.replica_rank };
+        let Some((target, config)) = self.scrape else { return Action::Pass };
+        let source = SourceId { key: target.key, replica: config.replica_rank };
         let rejected = self.api.inspection.rejected_series(&component.id, source);
 
         let text = format!(

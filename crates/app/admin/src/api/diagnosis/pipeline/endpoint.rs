@@ -70,7 +70,7 @@ impl PipelineBuilder<'_> {
 
         // An old rejection can still be the cause, because a sample with a fixed timestamp is sent only once.
         let outcome =
-            if rejection.is_recent(self.target.interval) { Outcome::NotSent } else { Outcome::Unconfirmed };
+            if rejection.is_recent(self.interval) { Outcome::NotSent } else { Outcome::Unconfirmed };
         let message = rejection.message.clone();
         let step = rejection.step(url, outcome).at(&writer.location);
 
@@ -110,10 +110,10 @@ impl PipelineBuilder<'_> {
             ))
         });
 
-        let max_lag = MAX_LAG_SECONDS + self.target.interval.as_secs();
+        let max_lag = MAX_LAG_SECONDS + self.interval.as_secs();
         let mut delivery = delivery(writer, &url, status, max_lag);
         if let Some(rejection) = self.last_rejection(status)
-            && rejection.is_recent(self.target.interval)
+            && rejection.is_recent(self.interval)
             && delivery.outcome == Outcome::Sent
         {
             delivery = rejection.step(&url, Outcome::Unconfirmed);

@@ -1,0 +1,283 @@
+//! Finds the series about a subject that reach this node's writers from other sources than its own targets.
+//! It reads the same snapshots as the cardinality explorer.
+
+use std::collections::{BTreeMap, HashSet};
+use std::time::{Duration, Instant};
+
+use model::{Layout, SeriesRef};
+use prometheus_components::remote_write::sent::SentSnapshot;
+use runtime::ComponentInfo;
+use serde::{Deserialize, Serialize};
+
+use super::gap::Gaps;
+use super::pipeline::{OperationId, PipelineBuilder};
+use super::rejections::Rejection;
+use super::report::{Diagnosis, Outcome, Stage, Step};
+use super::series;
+use super::subject::Subject;
+use super::tally::Tally;
+use crate::Api;
+use crate::api::delivery;
+use crate::topology::Topology;
+use crate::ui::number;
+
+/// The number of series that a node follows through its writers. Further ones are only counted.
+const MAX_SERIES: usize = 2_000;
+/// The default export interval of OpenTelemetry SDKs, and the usual scrape interval of an agent.
+const PUSH_INTERVAL: Duration = Duration::from_secs(60);
+/// How long pushes must be observed to conclude that a series is not among them.
+const MIN_OBSERVATION: Duration = Duration::from_secs(70);
+/// The component that converts OTLP metrics to samples.
+const CONVERTER: &str = "otelcol.exporter.prometheus";
+
+/// The series about the subject that the writers receive.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Sent {
+    /// Their fate on each node that has any.
+    diagnoses: Vec<Diagnosis>,
+    pub series: usize,
+    /// Whether any of them is pushed.
+    pub is_pushed: bool,
+    pub gaps: Gaps,
+}
+
+impl Sent {
+    pub fn merge(&mut self, other: Self) {
+        self.diagnoses.extend(other.diagnoses);
+        self.series += other.series;
+        self.is_pushed |= other.is_pushed;
+        self.gaps.merge(other.gaps);
+    }
+
+    /// Removes the results of the nodes, and combines them. A node that loses data comes first.
+    pub fn take_diagnosis(&mut self) -> Option<Diagnosis> {
+        let mut nodes = std::mem::take(&mut self.diagnoses);
+        nodes.sort_by_key(|node| std::cmp::Reverse(node.result.outcome));
+
+        let is_any_sent = nodes.iter().any(|node| node.result.outcome <= Outcome::Partial);
+        let mut nodes = nodes.into_iter();
+        let mut worst = nodes.next()?;
+        if is_any_sent && worst.result.outcome == Outcome::NotSent {
+            worst.result.outcome = Outcome::Partial;
+        }
+
+        worst.others.extend(nodes.map(|node| node.result));
+        Some(worst)
+    }
+}
+
+/// A search of this node's writers.
+pub(super) struct WriterSearch<'a> {
+    pub api: &'a Api,
+    pub components: &'a [ComponentInfo],
+    pub subject: &'a Subject<'a>,
+    pub metric: &'a str,
+    /// The values of [`model::Slot::target`] for the subject's own targets, which are traced from the scrape.
+    pub own_targets: &'a HashSet<u64>,
+    pub deadline: Instant,
+}
+
+/// A selected series, and the IDs of the writers that receive it.
+type SelectedSeries<'a> = (SeriesRef<'a>, Vec<&'a str>);
+
+impl WriterSearch<'_> {
+    pub fn run(&self, rejections: Vec<Rejection>) -> Sent {
+        let writers = self.api.cardinality.writers.writers();
+        let snapshots: Vec<(&str, SentSnapshot)> =
+            writers.iter().map(|(id, writer)| (id.as_str(), writer.snapshot())).collect();
+
+        let mut sent = Sent::default();
+        self.add_opaque_components(&mut sent.gaps);
+
+        let mut selected = BTreeMap::new();
+        for (writer, snapshot) in &snapshots {
+            let count = self.select(writer, snapshot, self.metric, &mut selected, &mut sent);
+
+            // Several writers usually receive the same series.
+            sent.series = sent.series.max(count);
+        }
+
+        let observed = snapshots.iter().filter_map(|(_, snapshot)| snapshot.pushes_observed).min();
+        if observed.is_some_and(|time| time < MIN_OBSERVATION) {
+            let text = "the observation of pushed metrics began too recently to include every application";
+            let remedy = format!("Repeat the command in {} s.", MIN_OBSERVATION.as_secs());
+            sent.gaps.add(Step::new(Stage::Forwarding, Outcome::Unconfirmed, text).with_remedy(remedy));
+        }
+
+        if !selected.is_empty() {
+            let diagnosis = self.follow(&selected, &sent, rejections);
+            sent.diagnoses.push(diagnosis);
+        }
+        sent
+    }
+
+    /// Adds the matching series of one writer to `selected`, by their hash, and returns their number.
+    fn select<'s>(
+        &self,
+        writer: &'s str,
+        snapshot: &'s SentSnapshot,
+        metric: &'s str,
+        selected: &mut BTreeMap<u64, SelectedSeries<'s>>,
+        sent: &mut Sent,
+    ) -> usize {
+        let mut count = 0;
+
+        for input in &snapshot.layouts {
+            if Instant::now() > self.deadline {
+                sent.gaps.add(time_limit(self.api));
+                break;
+            }
+
+            let is_pushed = input.slot.is_none();
+            let is_own = input.slot.is_some_and(|slot| self.own_targets.contains(&slot.target));
+            if is_own || !(is_pushed || self.subject.may_be_in(&input.layout)) {
+                continue;
+            }
+
+            let resources = is_pushed.then(|| Resources::read(&input.layout, self.subject));
+            let mut anonymous = None;
+            for series in series::of_metric(&input.layout, metric) {
+                let is_of_resource =
+                    resources.as_ref().is_some_and(|known| known.of_subject.contains(&resource(series)));
+                if is_of_resource || self.subject.is_described_by(series) {
+                    count += 1;
+                    sent.is_pushed |= is_pushed;
+                    if selected.len() < MAX_SERIES || selected.contains_key(&series.stable_hash()) {
+                        selected.entry(series.stable_hash()).or_insert((series, Vec::new())).1.push(writer);
+                    }
+                } else if resources.as_ref().is_some_and(|known| !known.identify_pod_of(series)) {
+                    anonymous = Some(series);
+                }
+            }
+
+            if let Some(series) = anonymous.filter(|_| !metric.is_empty() && self.subject.has_pods()) {
+                sent.gaps.add(anonymous_push(series));
+            }
+        }
+        count
+    }
+
+    fn follow(
+        &self,
+        selected: &BTreeMap<u64, SelectedSeries<'_>>,
+        sent: &Sent,
+        rejections: Vec<Rejection>,
+    ) -> Diagnosis {
+        let api = self.api;
+        let mut builder = PipelineBuilder::without_target(api, self.components, PUSH_INTERVAL);
+        builder.statuses = delivery::local_endpoints(&api.controller, &api.flows);
+        builder.rejections = rejections;
+        let (mut pipeline, writers) = builder.build_writers();
+
+        let mut tally = Tally::default();
+        for (series, ids) in selected.values() {
+            let entries: Vec<OperationId> = ids.iter().filter_map(|id| writers.get(*id).copied()).collect();
+            let arrivals = pipeline.follow(&entries, *series);
+            tally.add(&pipeline, series.metric_name(), arrivals);
+        }
+
+        let sources = if sent.is_pushed { "pushes to" } else { "other sources on" };
+        let mut diagnosis = tally.into_diagnosis(&pipeline, self.metric, &format!("{sources} {}", api.name));
+        if sent.series > selected.len() {
+            let [followed, all] = [selected.len(), sent.series].map(|count| number(count as u64));
+            diagnosis.result.add_remedy(&format!("Only {followed} of {all} series were followed."));
+        }
+        diagnosis
+    }
+
+    /// Reports the components at which pushed metrics end without reaching a writer.
+    fn add_opaque_components(&self, gaps: &mut Gaps) {
+        for converter in self.components.iter().filter(|component| component.name == CONVERTER) {
+            if converter.health.is_degraded {
+                let text = format!("{} reports: {}", converter.id, converter.health.message);
+                gaps.add(Step::new(Stage::Forwarding, Outcome::Unconfirmed, text).at(&converter.location));
+            }
+        }
+
+        let topology = Topology::read(&self.api.controller, self.components);
+        let totals = self.api.controller.sent();
+        let senders = totals
+            .iter()
+            .filter(|(_, counts)| counts.iter().any(|(kind, count)| *kind == "data points" && *count > 0));
+        let receivers: HashSet<&str> =
+            senders.flat_map(|(sender, _)| topology.receivers(sender, "data points")).collect();
+
+        for exporter in self.components.iter().filter(|component| receivers.contains(component.id.as_str())) {
+            let name = exporter.name.as_str();
+            if name.starts_with("otelcol.exporter.") && ![CONVERTER, "otelcol.exporter.debug"].contains(&name)
+            {
+                let text =
+                    format!("metrics also leave through {}, where they cannot be searched", exporter.id);
+                let step = Step::new(Stage::Receiver, Outcome::Unconfirmed, text).at(&exporter.location);
+                gaps.add(step.with_remedy("Look for a pushed metric there with live debugging."));
+            }
+        }
+    }
+}
+
+/// Reports that a node has not searched all of its series.
+pub(super) fn time_limit(api: &Api) -> Step {
+    Step::new(
+        Stage::Owner,
+        Outcome::Unconfirmed,
+        format!("{} has too many series to search in time", api.name),
+    )
+    .with_remedy("Name a metric, or fewer pods.")
+}
+
+fn anonymous_push(series: SeriesRef<'_>) -> Step {
+    let job = scrape::redact_value(series.get("job").unwrap_or_default());
+    let text = format!("the job {job:?} pushes {} without a label for its pod", series.metric_name());
+
+    Step::new(Stage::Forwarding, Outcome::Unconfirmed, text).with_remedy("Name that job instead of the pod.")
+}
+
+/// The `job` and `instance`, by which a series is joined with its `target_info`.
+type Resource<'a> = (Option<&'a str>, Option<&'a str>);
+
+fn resource(series: SeriesRef<'_>) -> Resource<'_> {
+    (series.get("job"), series.get("instance"))
+}
+
+/// The OTLP resources. By default, only `target_info` has their attributes, such as the name of the pod.
+#[derive(Default)]
+struct Resources<'a> {
+    of_subject: HashSet<Resource<'a>>,
+    with_pod: HashSet<Resource<'a>>,
+}
+
+impl<'a> Resources<'a> {
+    fn read(pushed: &'a Layout, subject: &Subject<'_>) -> Self {
+        let mut resources = Self::default();
+
+        for info in series::of_metric(pushed, "target_info") {
+            if subject.is_described_by(info) {
+                resources.of_subject.insert(resource(info));
+            } else if series::names_pod(info) {
+                resources.with_pod.insert(resource(info));
+            }
+        }
+        resources
+    }
+
+    fn identify_pod_of(&self, series: SeriesRef<'a>) -> bool {
+        series::names_pod(series) || self.with_pod.contains(&resource(series))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_that_loses_the_series_makes_the_result_partial() {
+        let steps = [Step::passed(Stage::Receiver, "accepts"), Step::failed(Stage::Receiver, "fails")];
+        let diagnoses = steps.map(|step| Diagnosis::ending_at(Vec::new(), step)).into();
+
+        let diagnosis = Sent { diagnoses, ..Sent::default() }.take_diagnosis().unwrap();
+
+        assert_eq!(diagnosis.result.to_string(), "Partly sent: fails.");
+        assert_eq!(diagnosis.others.len(), 1);
+    }
+}
