@@ -8,20 +8,24 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header};
+use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use otlp::Kind;
 use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::application::{Application, Workload};
+use super::faults::{Fault, FaultPlan};
 use super::item::{PodOrigin, Source};
 use super::manifest::Manifest;
 use crate::fleet::kubernetes::{ApplicationPod, KubernetesFleet, api};
 use crate::fleet::{Fleet, FleetSource, KubernetesSize};
-use crate::http::{Handler, HttpResponse, LOOPBACK, Server, text};
+use crate::http::{ChunkedBody, Handler, HttpResponse, LOOPBACK, Server, text};
 use crate::pages::mix;
 
 /// Most pods log little. One in this many writes [`BUSY_FACTOR`] times as much.
@@ -67,10 +71,19 @@ impl FleetOptions {
         self.nodes == 0 || self.pods == 0 || self.interval < Duration::from_millis(1) || !has_items
     }
 
-    fn workload(&self, pod: &ApplicationPod, signals: &[Kind]) -> Workload {
+    /// Returns the Kubernetes objects of a fleet whose scrape proxy has this URL.
+    pub(super) fn objects(&self, proxy_url: String) -> KubernetesFleet {
+        let size = KubernetesSize { nodes: self.nodes, pods: self.pods, pod_series: self.series as usize };
+        let fleet = Fleet { source: FleetSource::Kubernetes(size), factor: 1.0, hourly_churn: 0.0 };
+        KubernetesFleet::new(size, &fleet, 1.0, proxy_url)
+    }
+
+    fn workload(&self, pod: &ApplicationPod, signals: &[Kind], faults: &FaultPlan) -> Workload {
         let is_busy = mix(self.seed, pod.slot as u64).is_multiple_of(PODS_PER_BUSY_POD);
         let is_used = |source: &Source| {
-            signals.contains(&source.signal()) && (*source != Source::Scrape || pod.has_scrape_annotations)
+            signals.contains(&source.signal())
+                && (*source != Source::Scrape || pod.has_scrape_annotations)
+                && faults.fault(&pod.name, *source).is_none_or(Fault::is_in_pipeline)
         };
 
         Workload {
@@ -99,12 +112,14 @@ pub(super) struct RunningFleet {
 /// Dropping it stops the application.
 struct RunningPod {
     application: Arc<Application>,
+    scrape_fault: Option<Fault>,
     _tasks: JoinSet<()>,
 }
 
 /// The API server, and the proxy through which collectors scrape the pods.
 struct SimulatedCluster {
     objects: Arc<KubernetesFleet>,
+    faults: FaultPlan,
     pods: Mutex<HashMap<Ipv4Addr, RunningPod>>,
 }
 
@@ -112,6 +127,7 @@ impl RunningFleet {
     /// Starts pods that emit `signals`. Their log files and the kubeconfig are in `dir`.
     pub async fn start(
         options: FleetOptions,
+        faults: FaultPlan,
         signals: &[Kind],
         dir: &Path,
         receiver_url: &str,
@@ -119,12 +135,8 @@ impl RunningFleet {
         let listener = TcpListener::bind(LOOPBACK).await?;
         let url = format!("http://{}", listener.local_addr()?);
 
-        let size =
-            KubernetesSize { nodes: options.nodes, pods: options.pods, pod_series: options.series as usize };
-        let fleet = Fleet { source: FleetSource::Kubernetes(size), factor: 1.0, hourly_churn: 0.0 };
-        let objects = Arc::new(KubernetesFleet::new(size, &fleet, 1.0, url));
-
-        let cluster = Arc::new(SimulatedCluster { objects, pods: Mutex::default() });
+        let objects = Arc::new(options.objects(url));
+        let cluster = Arc::new(SimulatedCluster { objects, faults, pods: Mutex::default() });
         let fleet = Self {
             server: Server::serve(listener, Arc::clone(&cluster))?,
             cluster,
@@ -141,7 +153,8 @@ impl RunningFleet {
     }
 
     fn start_pod(&self, pod: &ApplicationPod) -> io::Result<()> {
-        let workload = self.options.workload(pod, &self.signals);
+        let faults = &self.cluster.faults;
+        let workload = self.options.workload(pod, &self.signals, faults);
         for source in &workload.sources {
             *self.started_pods.lock().entry(*source).or_default() += 1;
         }
@@ -150,12 +163,15 @@ impl RunningFleet {
         let application = Arc::new(Application::new(origin, workload));
 
         let mut tasks = JoinSet::new();
-        if self.signals.contains(&Kind::Logs) {
+        if faults.fault(&pod.name, Source::LogFile) == Some(Fault::MissingFile) {
+            fs::create_dir_all(pod_directory(&self.dir, pod))?;
+        } else if self.signals.contains(&Kind::Logs) {
             tasks.spawn(write_log(Arc::clone(&application), create_log(&self.dir, pod)?));
         }
         tasks.spawn(Arc::clone(&application).export(self.receiver_url.clone(), Some(pod.address)));
 
-        self.cluster.pods.lock().insert(pod.address, RunningPod { application, _tasks: tasks });
+        let scrape_fault = faults.fault(&pod.name, Source::Scrape);
+        self.cluster.pods.lock().insert(pod.address, RunningPod { application, scrape_fault, _tasks: tasks });
         Ok(())
     }
 
@@ -228,19 +244,55 @@ async fn write_log(application: Arc<Application>, mut file: File) {
     application.log(write).await;
 }
 
+impl RunningPod {
+    fn scrape(&self) -> HttpResponse {
+        match self.scrape_fault {
+            Some(Fault::Down) => text(StatusCode::BAD_GATEWAY, "connection refused"),
+            Some(Fault::Forbidden) => text(StatusCode::FORBIDDEN, "forbidden"),
+            _ => text(StatusCode::OK, self.application.scrape().trim_end()),
+        }
+    }
+}
+
+impl SimulatedCluster {
+    /// Changes the port annotation of the faulty pods in a list or a watch, whose chunks have one object each.
+    fn plant_wrong_ports(&self, mut objects: ChunkedBody) -> ChunkedBody {
+        let pods = self.faults.pods_with(Source::Scrape, Fault::WrongPort);
+        let names = Vec::from_iter(pods.map(|pod| pod.name.clone()));
+        if names.is_empty() {
+            return objects;
+        }
+
+        let (sender, chunks) = mpsc::channel::<Bytes>(1);
+        tokio::spawn(async move {
+            while let Some(Ok(frame)) = objects.frame().await {
+                let Ok(chunk) = frame.into_data() else { continue };
+                let mut object = String::from_utf8_lossy(&chunk).into_owned();
+
+                if names.iter().any(|name| object.contains(name.as_str())) {
+                    object = object.replace(r#"portNumber":"9090""#, r#"portNumber":"9091""#);
+                }
+                if sender.send(object.into()).await.is_err() {
+                    return;
+                }
+            }
+        });
+        ChunkedBody::streaming(chunks)
+    }
+}
+
 impl Handler for SimulatedCluster {
     async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
         // Only a request to a proxy has an absolute URL.
         let Some(host) = request.uri().host() else {
-            let mut response = Response::new(api::respond(Arc::clone(&self.objects), request.uri()));
+            let objects = api::respond(Arc::clone(&self.objects), request.uri());
+            let mut response = Response::new(self.plant_wrong_ports(objects));
             response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
             return response;
         };
 
-        let scrape = |address: Ipv4Addr| Some(self.pods.lock().get(&address)?.application.scrape());
-        match host.parse().ok().and_then(scrape) {
-            Some(page) => text(StatusCode::OK, page.trim_end()),
-            None => text(StatusCode::BAD_GATEWAY, "no pod has this address"),
-        }
+        let scrape = |address: Ipv4Addr| self.pods.lock().get(&address).map(RunningPod::scrape);
+        let response = host.parse().ok().and_then(scrape);
+        response.unwrap_or_else(|| text(StatusCode::BAD_GATEWAY, "no pod has this address"))
     }
 }

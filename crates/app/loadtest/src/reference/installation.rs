@@ -11,6 +11,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
 use super::config::{Destination, Role};
+use super::faults::FaultPlan;
 use super::fleet::{FleetOptions, RunningFleet};
 use super::manifest::Manifest;
 use crate::fleet::kubernetes::node_name;
@@ -30,6 +31,8 @@ pub struct InstallationOptions {
     pub destinations: Vec<Destination>,
     /// The pods.
     pub fleet: FleetOptions,
+    /// The planted faults, which must be planned for the same fleet.
+    pub faults: FaultPlan,
     /// The size of the metrics collector's cluster.
     pub metrics_nodes: usize,
     /// A wrapper command and its arguments, placed before the binary.
@@ -50,6 +53,7 @@ impl InstallationOptions {
             binary,
             destinations,
             fleet: FleetOptions::default(),
+            faults: FaultPlan::default(),
             metrics_nodes: 2,
             runner: Vec::new(),
             arguments: Vec::new(),
@@ -61,6 +65,7 @@ impl InstallationOptions {
     /// `variables` are those with which the role's configuration finds the simulated fleet.
     fn cluster(&self, role: Role, dir: &Path, variables: &[(&str, String)]) -> ClusterOptions {
         let variables = variables.iter().map(|(name, value)| ((*name).to_owned(), value.clone()));
+        let config = self.faults.edit(role, role.configuration(&self.destinations));
 
         ClusterOptions {
             nodes: if role == Role::Metrics { self.metrics_nodes } else { 1 },
@@ -71,7 +76,7 @@ impl InstallationOptions {
             ready_timeout: TIMEOUT,
             stop_timeout: TIMEOUT,
             dir: Some(dir.to_owned()),
-            ..ClusterOptions::new(self.binary.clone(), role.configuration(&self.destinations))
+            ..ClusterOptions::new(self.binary.clone(), config)
         }
     }
 }
@@ -121,7 +126,9 @@ impl Installation {
         let is_stored = |signal: &Kind| options.destinations.iter().any(|to| to.export(*signal).is_some());
         let signals: Vec<_> = Kind::ALL.into_iter().filter(is_stored).collect();
         let receiver_url = format!("http://{receiver_address}");
-        let fleet = RunningFleet::start(options.fleet, &signals, &dir.join("fleet"), &receiver_url).await?;
+        let faults = options.faults.clone();
+        let fleet =
+            RunningFleet::start(options.fleet, faults, &signals, &dir.join("fleet"), &receiver_url).await?;
 
         let clusters = plan_clusters(&options, &dir, &fleet, receiver_address);
         Ok(Self {
@@ -137,6 +144,12 @@ impl Installation {
     #[must_use]
     pub fn collectors(&self) -> Vec<Arc<Node>> {
         self.clusters.iter().flat_map(LocalCluster::nodes).collect()
+    }
+
+    /// Returns the processes of one collector. Those of the log collector are in the order of their nodes.
+    #[must_use]
+    pub fn collectors_of(&self, role: Role) -> Vec<Arc<Node>> {
+        self.clusters().filter(|(own, _)| *own == role).flat_map(|(_, cluster)| cluster.nodes()).collect()
     }
 
     /// Returns the processes of each collector.

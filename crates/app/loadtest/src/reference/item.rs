@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::logs::line;
 
 /// The gauge that a pod exposes. Its value is the round.
-pub(super) const SCRAPED_METRIC: &str = "reference_scraped_round";
+pub const SCRAPED_METRIC: &str = "reference_scraped_round";
 /// The gauge that a pod exports. Its value is the round.
-pub(super) const EXPORTED_METRIC: &str = "reference_exported_round";
+pub const EXPORTED_METRIC: &str = "reference_exported_round";
 
 /// The labels or attributes in which samples and spans name themselves.
 pub(super) const ORIGIN_KEY: &str = "origin";

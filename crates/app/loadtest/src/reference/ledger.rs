@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::arrivals::Arrivals;
 use super::decode::Protocol;
-use super::item::Source;
+use super::item::{PodOrigin, Source};
 use super::manifest::Manifest;
 use super::report::Report;
 use crate::http::MAX_BODY_BYTES;
@@ -53,6 +53,12 @@ impl Ledger {
         while !self.report(manifest).is_complete() && Instant::now() < deadline {
             sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns whether any item from this source of the pod has been stored.
+    #[must_use]
+    pub fn has_stored(&self, pod: &PodOrigin, source: Source) -> bool {
+        self.0.lock().pods.get(pod).is_some_and(|sources| sources.contains_key(&source))
     }
 
     /// Returns how many pods have had an item stored from each source.
