@@ -255,7 +255,7 @@ impl RunningPod {
 }
 
 impl SimulatedCluster {
-    /// Changes the port annotation of the faulty pods in a list or a watch, whose chunks have one object each.
+    /// Changes the port annotation of the faulty pods in a list or a watch. Each chunk has one object.
     fn plant_wrong_ports(&self, mut objects: ChunkedBody) -> ChunkedBody {
         let pods = self.faults.pods_with(Source::Scrape, Fault::WrongPort);
         let names = Vec::from_iter(pods.map(|pod| pod.name.clone()));
