@@ -40,6 +40,14 @@ pub(super) fn optional_number(number: Option<u64>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
+/// Lists up to `limit` names, and counts the others.
+pub(super) fn enumerate(names: &[String], limit: usize) -> String {
+    match names.len().saturating_sub(limit) {
+        0 => names.join(", "),
+        omitted => format!("{} and {omitted} more", names[..limit].join(", ")),
+    }
+}
+
 /// Escapes control characters, so that untrusted labels and errors cannot control the terminal or add lines.
 pub fn printable(text: &str) -> String {
     if !text.contains(char::is_control) {

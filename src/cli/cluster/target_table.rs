@@ -17,15 +17,15 @@ pub(super) const MAX_SORTED_ROWS: usize = 20_000;
 pub(super) struct TargetTable {
     rows: Vec<Row>,
     /// The distinct values of [`Row::cells`].
-    cells: HashSet<Rc<[String; 4]>>,
+    cells: HashSet<Rc<[String; 5]>>,
     has_printed_headings: bool,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Row {
     name: Box<str>,
-    /// The job, the node, the health and the error, which many targets share.
-    cells: Rc<[String; 4]>,
+    /// The job, the component, the node, the health and the error, which many targets share.
+    cells: Rc<[String; 5]>,
     samples: u64,
     labels: Box<str>,
 }
@@ -47,8 +47,10 @@ impl TargetTable {
 
     fn add_row(&mut self, target: &Target) {
         let owner = if target.owner.is_empty() { "(unowned)" } else { target.owner.as_str() };
-        let cells = [target.scrape_pool.as_str(), owner, target.health.as_str(), target.last_error.as_str()]
-            .map(str::to_owned);
+        let component = target.scrape_pool.as_str();
+        let job = target.labels.get("job").map_or(component, String::as_str);
+        let cells =
+            [job, component, owner, target.health.as_str(), target.last_error.as_str()].map(str::to_owned);
         let cells = self.cells.get(&cells).cloned().unwrap_or_else(|| Rc::new(cells));
         self.cells.insert(cells.clone());
 
@@ -75,7 +77,7 @@ impl TargetTable {
         });
 
         let rows = self.rows.iter().map(|row| {
-            let [job, node, health, error] = (*row.cells).clone();
+            let [job, _, node, health, error] = (*row.cells).clone();
             [row.name.to_string(), job, node, health, row.samples.to_string(), error]
         });
         let text = table_of(["TARGET", "JOB", "NODE", "HEALTH", "SAMPLES", "ERROR"], rows);
@@ -87,6 +89,7 @@ impl TargetTable {
     }
 
     /// Adds the labels to the name if the target fails or shares its URL within its job, and frees them.
+    /// Adds the component if several components scrape that URL.
     fn disambiguate(&mut self) {
         self.rows.sort_unstable();
 
@@ -94,11 +97,16 @@ impl TargetTable {
             self.rows.chunk_by_mut(|one, other| one.name == other.name && one.cells[0] == other.cells[0])
         {
             let is_ambiguous = same_url.len() > 1;
+            let has_several_components = same_url.iter().any(|row| row.cells[1] != same_url[0].cells[1]);
+
             for row in same_url {
                 let labels = std::mem::take(&mut row.labels);
-                let [.., error] = &*row.cells;
+                let [_, component, .., error] = &*row.cells;
                 if is_ambiguous || !error.is_empty() {
                     row.name = format!("{} {{{labels}}}", row.name).into();
+                }
+                if has_several_components {
+                    row.name = format!("{} ({component})", row.name).into();
                 }
             }
         }

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::client::{ClientArgs, Output, decode};
 use super::printout::Printout;
+use super::table::{enumerate, printable};
 use super::target_list::{DroppedTarget, Health, Target};
 use super::target_table::TargetTable;
 use super::watch::Watch;
@@ -176,13 +177,8 @@ fn contains(target: &Target, word: &str) -> bool {
 }
 
 fn format_names(display_names: &BTreeSet<String>) -> String {
-    let display_names: Vec<&str> =
-        display_names.iter().map(String::as_str).filter(|name| !name.is_empty()).collect();
-    match display_names.len() {
-        0 => "none".to_owned(),
-        1..=MAX_NAMES => display_names.join(", "),
-        count => format!("{} and {} more", display_names[..MAX_NAMES].join(", "), count - MAX_NAMES),
-    }
+    let names: Vec<String> = display_names.iter().filter(|name| !name.is_empty()).cloned().collect();
+    if names.is_empty() { "none".to_owned() } else { printable(&enumerate(&names, MAX_NAMES)) }
 }
 
 /// Lists the targets that cannot be scraped, with the reason.
@@ -193,7 +189,8 @@ fn render_dropped(dropped: &[DroppedTarget]) -> String {
     let mut text = format!("\n{} more cannot be scraped:\n", dropped.len());
     for target in dropped.iter().take(MAX_DROPPED) {
         let DroppedTarget { scrape_pool, reason, discovered_labels } = target;
-        text.push_str(&format!("{scrape_pool}: {reason}: {discovered_labels}\n"));
+        text.push_str(&printable(&format!("{scrape_pool}: {reason}: {discovered_labels}")));
+        text.push('\n');
     }
     if dropped.len() > MAX_DROPPED {
         text.push_str(&format!(
@@ -237,10 +234,23 @@ mod tests {
             target
         };
         let expected = "TARGET                         JOB   NODE  HEALTH  SAMPLES  ERROR\n\
-                        http://a {job=\"j\", shard=\"1\"}  node  n1    up      5\n\
-                        http://a {job=\"j\", shard=\"2\"}  node  n1    up      5\n\
+                        http://a {job=\"j\", shard=\"1\"}  j     n1    up      5\n\
+                        http://a {job=\"j\", shard=\"2\"}  j     n1    up      5\n\
                         http://b                       node  n1    up      1\n";
         assert_eq!(rows(&[with_shard("2"), target("http://b", "n1", 1), with_shard("1")]), expected);
+    }
+
+    #[test]
+    fn target_of_several_components_shows_them() {
+        let of_component = |id: &str| Target {
+            scrape_pool: id.to_owned(),
+            labels: [("job".to_owned(), "j".to_owned())].into(),
+            ..target("http://a", "n1", 5)
+        };
+
+        let table = rows(&[of_component("x"), of_component("y")]);
+
+        assert!(table.contains(r#"{job="j"} (x)  j"#) && table.contains(r#"{job="j"} (y)  j"#), "{table}");
     }
 
     #[test]
