@@ -79,7 +79,7 @@ const COMMAND_HINTS: &[(&[&str], &str)] = &[
     (&["start", "serve", "server", "agent", "daemon", "up"], "to run a configuration: `collector run FILE`"),
     (&["lint", "verify", "test", "dry-run"], "to check a configuration: `collector validate FILE`"),
     (
-        &["status", "nodes", "targets", "peers", "members"],
+        &["nodes", "targets", "peers", "members"],
         "to see nodes and targets: `collector cluster nodes`, `collector cluster targets`",
     ),
     (&["health", "healthcheck"], "to check a running collector: `collector ready`"),

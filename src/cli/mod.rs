@@ -14,6 +14,7 @@ mod flag_page;
 mod flags;
 mod fmt;
 mod go_flags;
+mod help;
 mod hints;
 mod join;
 mod loadtest;
@@ -51,12 +52,13 @@ pub use run::use_color;
 
 const EXAMPLES: &str = "\
 Examples:
-  collector run config.alloy                        run one collector
+  collector run config.alloy                          run one collector
   collector join --peers 10.0.0.1:12345 config.alloy  run a node of a scraping cluster
-  collector cluster nodes                           list the members of the local node's cluster
-  collector explain cart-0 orders_total             find out why a metric of a pod is missing
-  collector demo                                    run a demo cluster, without any configuration
-  collector loadtest --targets 500 --interval 15s   measure a load and the effect of cluster changes
+  collector status                                    check whether data is flowing
+  collector explain cart-0 orders_total               find out why a metric of a pod is missing
+  collector tap loki.process.pods --show dropped      print the lines that a component drops
+  collector demo                                      run a demo cluster, without any configuration
+  collector loadtest --targets 500 --interval 15s     measure a load and the effect of node changes
 
 Every flag of `run` and `join` can be set with an environment variable: --server.http.listen-addr is \
 COLLECTOR_SERVER_HTTP_LISTEN_ADDR.";
@@ -83,8 +85,12 @@ enum Command {
     /// Run as a Windows service; register this command with `sc create`
     #[cfg(windows)]
     Service(service::Service),
+    /// Show whether data is flowing through the cluster, and list its problems
+    Status(cluster::Status),
     /// Find out why a metric is missing: follow a target from discovery to the receiver
     Explain(cluster::Explain),
+    /// Print a live sample of the items that a component passes, changes or drops
+    Tap(cluster::Tap),
     /// Inspect the nodes and targets of a cluster
     Cluster(cluster::Cluster),
     /// Show series by job, target, metric and label, and print rules that drop or aggregate them
@@ -149,7 +155,7 @@ fn parse(arguments: Vec<OsString>) -> Result<Cli, clap::Error> {
     let mut warnings = variables::warnings(&declared, std::env::vars_os().map(|(name, _)| name));
 
     let unbuilt = go_flags::without_empty_variables(declared);
-    let mut command = unbuilt.clone();
+    let mut command = help::group_commands(unbuilt.clone());
     command.build();
     let arguments = go_flags::normalize(arguments, &command);
     let matches = command
@@ -228,7 +234,9 @@ fn execute(Cli { command, warnings }: Cli) -> ExitCode {
         Command::Join(join) => join.execute(),
         #[cfg(windows)]
         Command::Service(service) => service.execute(),
+        Command::Status(status) => status.execute(),
         Command::Explain(explain) => explain.execute(),
+        Command::Tap(tap) => tap.execute(),
         Command::Cluster(cluster) => cluster.execute(),
         Command::Cardinality(cardinality) => cardinality.execute(),
         #[cfg(feature = "usage")]

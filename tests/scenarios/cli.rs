@@ -25,14 +25,14 @@ fn stderr(output: &Output) -> String {
 }
 
 /// A collector that runs `config` until it is dropped.
-struct RunningCollector {
+pub(crate) struct RunningCollector {
     process: Process,
-    address: String,
+    pub(crate) address: String,
     config: std::path::PathBuf,
 }
 
 impl RunningCollector {
-    async fn start(dir: &Path, config: &str) -> Self {
+    pub(crate) async fn start(dir: &Path, config: &str) -> Self {
         Self::start_with_flags(dir, config, &[]).await
     }
 
@@ -438,7 +438,7 @@ async fn every_page_is_served_as_html_and_text() {
     let config = format!("{config}discovery.relabel \"many\" {{\n\ttargets = [{many_targets}]\n}}\n");
     let running = RunningCollector::start(dir.path(), &config).await;
     wait_until("the target is down", Duration::from_secs(20), || async {
-        running.get("/").await.1.starts_with("1 of 2 components is unhealthy")
+        running.get("/").await.1.contains("127.0.0.1:1 is down")
     })
     .await;
     let (_, targets) = running.get("/api/v1/targets").await;

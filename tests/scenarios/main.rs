@@ -70,6 +70,7 @@ mod support;
 mod support_bundle;
 mod target_moves;
 mod tenant_routing;
+mod terminal;
 mod traces;
 mod untrusted_peers;
 mod upgrade;

@@ -1,5 +1,6 @@
 //! The HTTP client of the `cluster` commands.
 
+use std::fmt;
 use std::net::Ipv6Addr;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::array_reader::ArrayReader;
+use super::table::printable;
 use super::target_list::{DroppedTarget, TargetList};
 
 /// The default port, as in Alloy.
@@ -56,7 +58,7 @@ impl<T> ApiResponse<T> {
     /// Returns the data, and prints the warnings to standard error.
     fn into_data(self) -> T {
         for warning in &self.warnings {
-            eprintln!("Warning: {warning}");
+            eprintln!("Warning: {}", printable(warning));
         }
         self.data
     }
@@ -67,6 +69,26 @@ impl<T> ApiResponse<T> {
 struct ApiError {
     error: String,
 }
+
+impl ApiError {
+    /// Returns the message for the terminal. It keeps its lines, because it may quote a configuration.
+    fn message(&self) -> String {
+        let lines: Vec<String> = self.error.replace('\t', "  ").lines().map(printable).collect();
+        lines.join("\n")
+    }
+}
+
+/// The error for a response with status 404, whose cause the caller may be able to narrow down.
+#[derive(Debug)]
+pub(super) struct NotFound(String);
+
+impl fmt::Display for NotFound {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for NotFound {}
 
 impl ClientArgs {
     /// Returns the client for a command that has its own flags.
@@ -187,6 +209,11 @@ impl ClientArgs {
         parse(&read_whole(response).await?, path)
     }
 
+    /// Requests a stream, and returns the successful response before its body arrives.
+    pub(super) async fn open(&self, client: &Client, path: &str) -> Result<http::Response<ResponseBody>> {
+        self.request(client, http::Method::GET, path, Bytes::new(), HEADER_TIMEOUT).await
+    }
+
     /// Returns a successful response, whose body has yet to be read.
     async fn request(
         &self,
@@ -217,10 +244,13 @@ impl ClientArgs {
         }
 
         let body = read_whole(response).await?;
-        let message = serde_json::from_slice::<ApiError>(&body).ok().map(|response| response.error);
+        let message = serde_json::from_slice::<ApiError>(&body).ok().map(|response| response.message());
+        if status == http::StatusCode::NOT_FOUND {
+            return Err(NotFound(message.unwrap_or_else(|| not_a_collector(path).to_string())).into());
+        }
+
         match message {
             Some(message) => bail!("{message}"),
-            None if status == http::StatusCode::NOT_FOUND => Err(not_a_collector(path)),
             None => bail!("--server responded with {status} for {path}"),
         }
     }
@@ -248,7 +278,19 @@ pub(super) fn decode<T: DeserializeOwned>(data: &Value) -> Result<T> {
 
 /// Formats a response for `--output json`.
 pub(super) fn format_json<T: Serialize + ?Sized>(response: &T) -> Result<String> {
-    Ok(serde_json::to_string_pretty(response)? + "\n")
+    Ok(escape_json(serde_json::to_string_pretty(response)?) + "\n")
+}
+
+/// Escapes the control characters that JSON allows in strings, because terminals interpret them too.
+pub(super) fn escape_json(json: String) -> String {
+    let is_unescaped = |c: char| c.is_control() && c != '\n';
+    if !json.contains(is_unescaped) {
+        return json;
+    }
+
+    json.chars()
+        .map(|c| if is_unescaped(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() })
+        .collect()
 }
 
 fn not_a_collector(path: &str) -> anyhow::Error {
@@ -308,6 +350,14 @@ pub(super) mod tests {
         ] {
             assert_eq!(base_url(server), expected, "{server}");
         }
+    }
+
+    #[test]
+    fn control_characters_in_json_and_errors_are_escaped() {
+        let text = "a\x1b\x7f\u{9b}";
+
+        assert_eq!(format_json(text).unwrap(), "\"a\\u001b\\u007f\\u009b\"\n");
+        assert!(!ApiError { error: text.to_owned() }.message().contains(char::is_control));
     }
 
     #[tokio::test]

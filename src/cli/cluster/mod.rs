@@ -12,7 +12,9 @@ mod nodes;
 mod printout;
 mod reason;
 mod simulate;
+mod status;
 pub(super) mod table;
+mod tap;
 mod target_list;
 mod target_table;
 mod targets;
@@ -25,6 +27,8 @@ use clap::{Args, Subcommand};
 
 pub use cardinality::Cardinality;
 pub use diagnosis::Explain;
+pub use status::Status;
+pub use tap::Tap;
 
 /// Inspect the nodes and targets of a cluster
 #[derive(Args)]

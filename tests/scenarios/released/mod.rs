@@ -132,10 +132,11 @@ async fn run(binary: &Path, dir: &Path, line: &str) -> std::process::Output {
     tokio::time::timeout(TIMEOUT, command.output()).await.expect("the command exits").unwrap()
 }
 
-/// The commands that a help text lists.
+/// The commands that a help text lists, in one section or in several groups.
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let section = help.lines().skip_while(|line| *line != "Commands:").take_while(|line| !line.is_empty());
-    let names = section.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let is_heading = |line: &str| line == "Commands:" || line.ends_with(" commands:");
+    let sections = help.split("\n\n").filter(move |section| section.lines().next().is_some_and(is_heading));
+    let names = sections.flat_map(str::lines).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     names.filter(|name| !["", "help"].contains(name))
 }
 

@@ -113,7 +113,7 @@ const AREAS: &[Area] = &[
         name: "ui",
         packages: "admin",
         scenarios: "advice browser browser_cluster browser_playground dead_ends loss_alerts mixin \
-                    support_bundle",
+                    support_bundle terminal",
         root_tests: "",
     },
     Area { name: "upgrade", packages: "", scenarios: "released upgrade", root_tests: "" },
