@@ -69,7 +69,7 @@ pub use services::Services;
 pub use state_limit::{StateCharge, StateLimit};
 pub use supervisor::{Supervisor, panic_message, spawn, supervised};
 pub use syntax::Stability;
-pub use tap::{OutcomeFilter, Tap, TapEvent, TapFilter};
+pub use tap::{ItemSelector, LabelMatcher, OutcomeFilter, Tap, TapEvent, TapFilter};
 pub use target::Target;
 pub use targets::Targets;
 pub use transform::{Flush, Transform, TransformComponent};

@@ -74,18 +74,68 @@ pub enum OutcomeFilter {
     Changed,
     /// Items that were dropped.
     Dropped,
+    /// Items that were forwarded, whether or not they were changed.
+    Forwarded,
+}
+
+/// A condition on the labels of an item. It runs in the pipeline, so it must be fast.
+pub trait LabelMatcher: Send + Sync {
+    /// Whether an item with these labels, followed by its structured metadata, is selected.
+    fn matches(&self, labels: &[(&str, &str)]) -> bool;
+}
+
+/// Selects items exactly, so that items which merely contain a text do not use up a viewer's rate limit.
+#[derive(Clone)]
+pub struct ItemSelector {
+    /// The kinds of items, as in [`Signal::ITEMS_BY_KIND`].
+    pub kinds: &'static [&'static str],
+    /// The condition on their labels.
+    pub labels: Arc<dyn LabelMatcher>,
+}
+
+impl ItemSelector {
+    fn matches_item(&self, item: &ItemRef<'_>) -> bool {
+        let mut labels: Vec<(&str, &str)> =
+            item.labels.iter().map(|(name, value)| (&**name, &**value)).collect();
+        labels.extend_from_slice(item.metadata);
+        self.labels.matches(&labels)
+    }
+
+    fn matches_event(&self, event: &TapEvent) -> bool {
+        event.input.iter().chain(event.output.iter().flatten()).any(|item| {
+            let metadata = item.metadata.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+            let labels: Vec<(&str, &str)> = item.labels.iter().chain(metadata).collect();
+            self.labels.matches(&labels)
+        })
+    }
 }
 
 /// The outcomes that the events of a publisher can have. Events use up only the budget of the viewers that
 /// could match them, so that a busy component's other items do not crowd out the dropped ones.
 #[derive(Clone, Copy)]
 pub(crate) enum Outcomes {
-    /// The events have only an input or only an output.
+    /// The events have only an input.
     Unknown,
+    /// The events have only an output.
+    Forwarded,
     /// All items were dropped.
     Dropped,
     /// The items are traced.
     Any,
+}
+
+/// What is known about events before they are built.
+#[derive(Clone, Copy)]
+pub(crate) struct EventClass {
+    outcomes: Outcomes,
+    /// The kind of their items, if the publisher specifies it.
+    kind: Option<&'static str>,
+}
+
+impl From<Outcomes> for EventClass {
+    fn from(outcomes: Outcomes) -> Self {
+        Self { outcomes, kind: None }
+    }
 }
 
 impl TapFilter {
@@ -95,6 +145,7 @@ impl TapFilter {
             OutcomeFilter::All => true,
             OutcomeFilter::Changed => event.is_changed(),
             OutcomeFilter::Dropped => event.is_dropped(),
+            OutcomeFilter::Forwarded => event.output.as_ref().is_some_and(|output| !output.is_empty()),
         };
         outcome_matches && (self.text.is_empty() || items.any(|item| item.contains_text(&self.text)))
     }
@@ -123,6 +174,7 @@ struct Inner {
 
 struct Viewer {
     filter: TapFilter,
+    selector: Option<ItemSelector>,
     sender: mpsc::Sender<TapEvent>,
     /// The start of the one-second window for the counters below.
     window_start: Instant,
@@ -132,15 +184,20 @@ struct Viewer {
 }
 
 impl Viewer {
-    fn can_match(&self, outcomes: Outcomes) -> bool {
-        let can_match = match (self.filter.outcome, outcomes) {
+    fn accepts_kind(&self, class: EventClass) -> bool {
+        self.selector.as_ref().zip(class.kind).is_none_or(|(selector, kind)| selector.kinds.contains(&kind))
+    }
+
+    fn can_match(&self, class: EventClass) -> bool {
+        let can_match = match (self.filter.outcome, class.outcomes) {
             (OutcomeFilter::All, _) | (_, Outcomes::Any) => true,
             (filter, Outcomes::Dropped) => filter == OutcomeFilter::Dropped,
+            (filter, Outcomes::Forwarded) => filter == OutcomeFilter::Forwarded,
             (_, Outcomes::Unknown) => false,
         };
 
         // A disconnected viewer is only removed when an item is published.
-        can_match || self.sender.is_closed()
+        (can_match && self.accepts_kind(class)) || self.sender.is_closed()
     }
 
     fn has_budget(&mut self) -> bool {
@@ -156,10 +213,19 @@ impl Viewer {
 
     fn matches_item(&mut self, item: &ItemRef<'_>) -> bool {
         self.scanned += 1;
-        self.has_budget()
-            && (self.filter.text.is_empty()
-                || self.sender.is_closed()
-                || item.contains_text(&self.filter.text))
+        if !self.has_budget() {
+            return false;
+        }
+
+        let has_text = || self.filter.text.is_empty() || item.contains_text(&self.filter.text);
+        let is_selected = || self.selector.as_ref().is_none_or(|selector| selector.matches_item(item));
+        self.sender.is_closed() || (has_text() && is_selected())
+    }
+
+    fn matches_event(&self, class: EventClass, event: &TapEvent) -> bool {
+        self.accepts_kind(class)
+            && self.filter.matches(event)
+            && self.selector.as_ref().is_none_or(|selector| selector.matches_event(event))
     }
 }
 
@@ -167,11 +233,22 @@ impl Tap {
     /// Subscribes to matching items until the returned receiver is dropped.
     #[must_use]
     pub fn subscribe(&self, filter: TapFilter) -> mpsc::Receiver<TapEvent> {
+        self.add_viewer(filter, None)
+    }
+
+    /// Like [`Tap::subscribe`], for the selected items with this outcome.
+    #[must_use]
+    pub fn subscribe_to(&self, selector: ItemSelector, outcome: OutcomeFilter) -> mpsc::Receiver<TapEvent> {
+        self.add_viewer(TapFilter { outcome, ..TapFilter::default() }, Some(selector))
+    }
+
+    fn add_viewer(&self, filter: TapFilter, selector: Option<ItemSelector>) -> mpsc::Receiver<TapEvent> {
         let (sender, receiver) = mpsc::channel(VIEWER_BUFFER);
         let mut viewers = self.0.viewers.lock();
         viewers.retain(|viewer| !viewer.sender.is_closed());
         viewers.push(Viewer {
             filter,
+            selector,
             sender,
             window_start: Instant::now(),
             scanned: 0,
@@ -242,7 +319,7 @@ impl Tap {
     /// Publishes data that the component produced itself.
     pub fn publish_output<S: Signal>(&self, data: &S::Data<'_>) {
         let event = |item| TapEvent { output: Some(vec![item]), ..TapEvent::default() };
-        self.sample_for::<S>(Outcomes::Unknown, data, event);
+        self.sample_for::<S>(Outcomes::Forwarded, data, event);
     }
 
     /// Publishes the input of a component that forwards nothing or whose output cannot be traced.
@@ -263,7 +340,13 @@ impl Tap {
         data: &S::Data<'_>,
         trace: impl Fn(Item) -> TapEvent,
     ) {
-        if !self.has_budget(outcomes) {
+        if !self.has_viewers() {
+            return;
+        }
+
+        let kind = S::ITEMS_BY_KIND.get(S::kind_index(S::kind(data))).copied();
+        let class = EventClass { outcomes, kind };
+        if !self.has_budget(class) {
             return;
         }
 
@@ -278,41 +361,39 @@ impl Tap {
         let first = sample_offset % S::count(data).max(1);
         let items = S::items(data).skip(first).chain(S::items(data).take(first));
         for (index, item) in items.enumerate() {
-            if index % BUDGET_CHECK_INTERVAL == BUDGET_CHECK_INTERVAL - 1 && !self.has_budget(outcomes) {
+            if index % BUDGET_CHECK_INTERVAL == BUDGET_CHECK_INTERVAL - 1 && !self.has_budget(class) {
                 break;
             }
-            if self.matches_item(outcomes, &item) {
-                self.publish(outcomes, &trace(item.to_item()));
+            if self.matches_item(class, &item) {
+                self.publish(class, &trace(item.to_item()));
             }
         }
     }
 
     /// Whether any viewer's filter matches the item.
-    pub(crate) fn matches_item(&self, outcomes: Outcomes, item: &ItemRef<'_>) -> bool {
+    pub(crate) fn matches_item(&self, class: impl Into<EventClass>, item: &ItemRef<'_>) -> bool {
+        let class = class.into();
+
         // Do not short-circuit: each call also counts against that viewer's budget.
         let mut viewers = self.0.viewers.lock();
-        let matches =
-            viewers.iter_mut().map(|viewer| viewer.can_match(outcomes) && viewer.matches_item(item));
+        let matches = viewers.iter_mut().map(|viewer| viewer.can_match(class) && viewer.matches_item(item));
         matches.fold(false, BitOr::bitor)
     }
 
     /// Whether any viewer has budget left in this second. If none has, the data need not be inspected.
-    pub(crate) fn has_budget(&self, outcomes: Outcomes) -> bool {
+    pub(crate) fn has_budget(&self, class: impl Into<EventClass>) -> bool {
+        let class = class.into();
         self.has_viewers()
-            && self
-                .0
-                .viewers
-                .lock()
-                .iter_mut()
-                .any(|viewer| viewer.can_match(outcomes) && viewer.has_budget())
+            && self.0.viewers.lock().iter_mut().any(|viewer| viewer.can_match(class) && viewer.has_budget())
     }
 
     /// Sends an item to the viewers whose filters match it.
-    pub(crate) fn publish(&self, outcomes: Outcomes, event: &TapEvent) {
+    pub(crate) fn publish(&self, class: impl Into<EventClass>, event: &TapEvent) {
+        let class = class.into();
         let mut viewers = self.0.viewers.lock();
         viewers.retain_mut(|viewer| {
-            viewer.traced += u32::from(viewer.can_match(outcomes));
-            if viewer.published < MAX_PUBLISHED_PER_SECOND && viewer.filter.matches(event) {
+            viewer.traced += u32::from(viewer.can_match(class));
+            if viewer.published < MAX_PUBLISHED_PER_SECOND && viewer.matches_event(class, event) {
                 viewer.published += 1;
                 // A slow viewer misses items.
                 let _ = viewer.sender.try_send(event.clone());
@@ -376,6 +457,29 @@ mod tests {
         (0..1000).for_each(|_| tap.publish_output::<Samples>(&batch()));
         // The count can exceed 20 if a second elapsed during the loop.
         assert!((20..=40).contains(&count_events(&mut all)));
+    }
+
+    #[test]
+    fn selector_gets_only_its_kind_labels_and_outcome() {
+        struct Constant(bool);
+        impl LabelMatcher for Constant {
+            fn matches(&self, _: &[(&str, &str)]) -> bool {
+                self.0
+            }
+        }
+
+        let tap = Tap::default();
+        let subscribe = |kinds: &'static [&'static str], is_match: bool| {
+            let selector = ItemSelector { kinds, labels: Arc::new(Constant(is_match)) };
+            tap.subscribe_to(selector, OutcomeFilter::Forwarded)
+        };
+        let mut viewers =
+            [subscribe(&["samples"], true), subscribe(&["samples"], false), subscribe(&["spans"], true)];
+
+        (0..1000).for_each(|_| tap.publish_input::<Samples>(&batch()));
+        tap.publish_output::<Samples>(&batch());
+
+        assert_eq!(viewers.each_mut().map(count_events), [batch().len(), 0, 0]);
     }
 
     #[test]
