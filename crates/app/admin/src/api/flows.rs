@@ -80,6 +80,8 @@ struct PipelineLink {
     is_processor: bool,
     /// The components that it forwards each kind of item to.
     receivers: Vec<(ItemKind, String)>,
+    /// The items that it has recorded as dropped since it was built.
+    dropped: Vec<(ItemKind, u64)>,
 }
 
 /// A cloneable handle to the flow history.
@@ -122,8 +124,12 @@ impl Flows {
         let mut links = HashMap::new();
         for component in components {
             let is_processor = component.name.starts_with("otelcol.processor.");
-            let link =
-                PipelineLink { has_receiver: component.has_receiver, is_processor, receivers: Vec::new() };
+            let link = PipelineLink {
+                has_receiver: component.has_receiver,
+                is_processor,
+                receivers: Vec::new(),
+                dropped: controller.tap(&component.id).map(|tap| tap.dropped()).unwrap_or_default(),
+            };
             links.insert(component.id, link);
         }
         for (id, totals) in &sent {
@@ -204,6 +210,14 @@ impl FlowHistory {
         // A processor that has dropped all items of a kind has no count for it.
         for ((id, kind), count) in received {
             if links.get(id).is_some_and(|link| link.is_processor) {
+                flows.entry(kind.to_owned()).or_default().left_out += count as i64;
+            }
+        }
+
+        // A converter forwards another kind than it receives, so only its own count reveals its drops.
+        for (id, link) in links.iter().filter(|(_, link)| !link.is_processor) {
+            for &(kind, total) in &link.dropped {
+                let count = delta(id, &format!("dropped {kind}"), total, |before| before);
                 flows.entry(kind.to_owned()).or_default().left_out += count as i64;
             }
         }
@@ -339,7 +353,10 @@ mod tests {
     fn links() -> HashMap<String, PipelineLink> {
         let link = |(from, to, has_receiver): (&str, &str, bool)| {
             let receivers = vec![("samples", to.to_owned())];
-            (from.to_owned(), PipelineLink { has_receiver, is_processor: has_receiver, receivers })
+            (
+                from.to_owned(),
+                PipelineLink { has_receiver, is_processor: has_receiver, receivers, dropped: Vec::new() },
+            )
         };
         [("scrape", "relabel", false), ("relabel", "write", true)].map(link).into()
     }
@@ -405,6 +422,25 @@ mod tests {
         history.record(1, &links(), &sent(1000, 0)[..1], &[]);
 
         assert_eq!(history.steps["samples"][&1].left_out, 1000);
+    }
+
+    #[test]
+    fn recorded_drops_count_for_a_converter_but_not_again_for_a_processor() {
+        let mut history = FlowHistory::default();
+
+        for (step_number, total) in [(1, 10), (2, 25)] {
+            let link = |is_processor| PipelineLink {
+                has_receiver: true,
+                is_processor,
+                receivers: Vec::new(),
+                dropped: vec![("data points", total)],
+            };
+            let links: HashMap<String, PipelineLink> =
+                [("convert".to_owned(), link(false)), ("filter".to_owned(), link(true))].into();
+            history.record(step_number, &links, &[], &[]);
+        }
+
+        assert_eq!(history.steps["data points"][&2].left_out, 15);
     }
 
     #[test]
