@@ -1,4 +1,4 @@
-//! `collector explain TARGET [METRIC]`: whether a metric is sent, or where it ends.
+//! `collector explain TARGET [METRIC]`: whether metrics, logs or spans are sent, or where they end.
 
 use std::process::ExitCode;
 
@@ -13,15 +13,19 @@ use super::table::{printable, table};
 /// The number of listed metrics that are not sent. The JSON output has more.
 const MAX_METRICS: usize = 10;
 
-/// Follow a target or one of its metrics from discovery to the receiver, and report where it ends
+/// Follow metrics, logs or spans from their source to the receiver, and report where they end
 #[derive(Args)]
 #[command(after_help = "The exit code is 0 if the data is sent, and 1 otherwise.")]
 pub struct Explain {
     /// A metric, a pod or Service as [NAMESPACE/]NAME, a namespace, a workload or monitor as KIND/NAME, an
-    /// address, a job, a component, or a label selector such as app=cart
+    /// address, a job, a component, a label selector such as app=cart, the path of a log file, or the
+    /// service.name of an application
     target: String,
     /// The name of a metric; by default, all metrics of the target
     metric: Option<String>,
+    /// The signal to follow; by default, metrics, or else logs and traces
+    #[arg(long, value_parser = ["metrics", "logs", "traces"])]
+    signal: Option<String>,
     #[command(flatten)]
     client: ClientArgs,
 }
@@ -31,6 +35,7 @@ impl Explain {
         let query = url::form_urlencoded::Serializer::new(String::new())
             .append_pair("target", &self.target)
             .append_pair("metric", self.metric.as_deref().unwrap_or_default())
+            .append_pair("signal", self.signal.as_deref().unwrap_or_default())
             .finish();
 
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

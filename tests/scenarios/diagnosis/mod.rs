@@ -1,6 +1,7 @@
 //! `collector explain`, the target pages and the history, on real clusters.
 
 mod causes;
+mod items;
 mod nodes;
 mod sources;
 

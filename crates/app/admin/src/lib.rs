@@ -67,6 +67,7 @@ pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
     scale::register_peer_handlers(api, cluster);
     problems::register_peer_handlers(api, cluster);
     listing::register_peer_handlers(api, cluster);
+    api::log_sources::register_peer_handlers(api, cluster);
     moves::register_peer_handlers(api, cluster);
     nodes::register_peer_handlers(api, cluster);
     cardinality::register_peer_handlers(api, cluster);
@@ -202,6 +203,7 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/relabel/{*id}", get(playground::evaluate).post(playground::evaluate))
         .route("/api/v1/cluster/cardinality", get(cardinality::get_report))
         .route("/api/v1/cluster/inventory", axum::routing::post(cardinality::inventory::post_inventory))
+        .route("/api/v1/cluster/log-sources", get(api::log_sources::list))
         .route("/api/v1/cluster/moves", get(moves::list))
         .route("/api/v1/cluster/nodes", get(nodes::list))
         .route("/api/v1/cluster/explain", get(explain::explain))

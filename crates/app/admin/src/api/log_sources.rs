@@ -203,10 +203,15 @@ impl LogSourceListing {
     }
 }
 
+/// Whether the component with this name lists its log sources.
+pub(crate) fn is_listed(name: &str) -> bool {
+    COMPONENTS.contains(&name)
+}
+
 /// Returns this node's components that read log sources.
 pub(crate) fn components(api: &Api) -> Vec<ComponentInfo> {
     let mut components = api.controller.components();
-    components.retain(|component| COMPONENTS.contains(&component.name.as_str()));
+    components.retain(|component| is_listed(&component.name));
     components
 }
 

@@ -18,6 +18,7 @@ pub(crate) mod history;
 pub(crate) mod item_counts;
 pub(crate) mod listing;
 pub(crate) mod log_level;
+pub(crate) mod log_sources;
 pub(crate) mod metrics;
 pub(crate) mod moves;
 pub(crate) mod nodes;

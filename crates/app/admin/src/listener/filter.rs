@@ -201,6 +201,13 @@ mod tests {
     }
 
     #[test]
+    fn log_sources_are_protected_with_the_targets() {
+        for path in ["/logs", "/api/v1/cluster/log-sources"] {
+            assert!(protecting(&["/api/v1/targets"]).protects(path, ""), "{path}");
+        }
+    }
+
+    #[test]
     fn page_is_open_if_it_is_exempt_together_with_the_api() {
         assert!(!exempting(&["/api", "/targets"]).protects("/targets", ""));
         assert!(!exempting(&["/collector"]).protects("/collector/targets", "/collector"));

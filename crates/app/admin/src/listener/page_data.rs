@@ -25,6 +25,8 @@ const RATES: &[&str] = &["/api/v0/web/graph", "/api/v0/web/graph/"];
 const PROBLEMS: &[&str] = &["/api/v1/problems"];
 const TARGETS: &[&str] = &["/api/v1/targets"];
 const DROPPED: &[&str] = &["/api/v1/dropped"];
+const LOG_SOURCES_ROUTE: &str = "/api/v1/cluster/log-sources";
+const LOG_SOURCES: &[&str] = &[LOG_SOURCES_ROUTE];
 const OWNERSHIP: &[&str] = &["/api/v1/cluster/explain"];
 const DIAGNOSIS: &[&str] = &["/api/v1/explain"];
 const SERIES: &[&str] = &["/api/v1/cluster/cardinality"];
@@ -40,9 +42,11 @@ const OVERVIEW: &[&str] = &[OVERVIEW_ROUTE];
 
 /// The data that [`OVERVIEW_ROUTE`] combines. Filters that predate that route protect it too.
 const OVERVIEW_DATA: &[&[&str]] = &[PROBLEMS, FLOWS, NODES];
+/// The data that [`LOG_SOURCES_ROUTE`] lists. Filters that predate that route protect it too.
+const LOG_SOURCES_DATA: &[&[&str]] = &[TARGETS, COMPONENT_DETAILS];
 
 /// The data of each page, by the first segment of its path.
-const PAGES: [(&str, &[&[&str]]); 15] = [
+const PAGES: [(&str, &[&[&str]]); 16] = [
     ("", &[COMPONENTS, PROBLEMS, RATES, FLOWS, DELIVERY, DEAD_LETTERS, HISTORY, NODES, OVERVIEW]),
     ("cardinality", &[SERIES]),
     ("cluster", &[NODES, BALANCE]),
@@ -56,6 +60,7 @@ const PAGES: [(&str, &[&[&str]]); 15] = [
     ("explain", &[DIAGNOSIS, SERIES, TARGETS, DROPPED]),
     ("graph", &[COMPONENTS, RATES]),
     ("history", &[HISTORY]),
+    ("logs", &[LOG_SOURCES, TARGETS, COMPONENT_DETAILS]),
     ("reference", &[COMPONENTS]),
     ("relabel", &[RELABELING, COMPONENTS]),
     ("remotecfg", &[COMPONENTS]),
@@ -64,11 +69,12 @@ const PAGES: [(&str, &[&[&str]]); 15] = [
 ];
 
 /// Returns the API routes with the data of the page at `route`, a path below the UI path prefix. Returns
-/// none for a path that is neither a page nor the overview's route.
+/// none for a path that is neither a page nor a route that repeats the data of others.
 pub(super) fn api_routes_of(route: &str) -> impl Iterator<Item = &'static str> {
     let name = route.trim_start_matches('/').split('/').next().unwrap_or_default();
     let data = match route {
         OVERVIEW_ROUTE => OVERVIEW_DATA,
+        LOG_SOURCES_ROUTE => LOG_SOURCES_DATA,
         _ => PAGES.iter().find(|(page, _)| *page == name).map_or(&[][..], |(_, data)| *data),
     };
 

@@ -1,4 +1,4 @@
-//! `/explain`: whether a metric is sent, or where it ends.
+//! `/explain`: whether metrics, logs or spans are sent, or where they end.
 
 use super::page::{
     Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, join_inlines, link, number, text,
@@ -16,9 +16,9 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         |title: &str, detail: &str| Part::Summary { title: title.to_owned(), details: vec![text(detail)] };
 
     let mut parts = if target.is_empty() && metric.is_empty() {
-        vec![summary("Why is a metric missing?", "Enter a metric, a target or both.")]
+        vec![summary("Why is data missing?", "Enter a metric, a target or both, or a log file or a service.")]
     } else {
-        match diagnose(api, target, metric).await {
+        match diagnose(api, target, metric, request.get("signal")).await {
             Ok((diagnosis, warnings)) => parts(&diagnosis, warnings, request),
             Err(Error::Invalid(error) | Error::Unavailable(error)) => {
                 vec![summary("Cannot explain this", &error)]
@@ -38,13 +38,17 @@ fn form(request: &PageRequest) -> Form {
         control: Control::Search(example),
     };
 
+    let signals = [("", "any"), ("metrics", "metrics"), ("logs", "logs"), ("traces", "traces")];
+    let signals = signals.map(|(value, label)| (value.to_owned(), label.to_owned()));
+
     // With an action, the form is not submitted at each keystroke.
     Form {
         action: Some("/explain"),
         button: "Explain",
         fields: vec![
-            field("target", "Pod, workload, job or selector", "shop/cart-0"),
+            field("target", "Pod, workload, job, service, file or selector", "shop/cart-0"),
             field("metric", "Metric", "all"),
+            Field { control: Control::Select(signals.into()), ..field("signal", "Signal", "") },
         ],
     }
 }

@@ -27,9 +27,10 @@ pub struct PageFrame<'a> {
     pub assets: &'a str,
 }
 
-const PAGES: [(&str, &str); 10] = [
+const PAGES: [(&str, &str); 11] = [
     ("/", "Overview"),
     ("/targets", "Targets"),
+    ("/logs", "Log sources"),
     ("/explain", "Explain"),
     ("/cardinality", "Cardinality"),
     ("/clustering", "Clustering"),

@@ -15,6 +15,7 @@ mod graph;
 mod history;
 mod html;
 mod live;
+mod log_sources;
 mod notices;
 mod overview;
 mod page;
@@ -94,10 +95,11 @@ impl PageRequest {
     }
 
     /// Whether the page's content updates live. An update would overwrite the result of an edit in the
-    /// playground, and would mask and compare whole configurations every second. A diagnosis may scrape.
+    /// playground, and would mask and compare whole configurations every second. A diagnosis may scrape,
+    /// and the list of log sources reads the debug information of every source.
     fn has_live_content(&self) -> bool {
         !self.path.starts_with("/relabel/")
-            && !["/config", "/explain"].contains(&self.path.as_str())
+            && !["/config", "/explain", "/logs"].contains(&self.path.as_str())
             && self.get("show") != "metrics"
     }
 
@@ -162,6 +164,7 @@ pub(super) fn routes(base: &str) -> Router<Api> {
         .route("/component/{*id}", handler.clone())
         .route("/targets", handler.clone())
         .route("/target/{*id}", handler.clone())
+        .route("/logs", handler.clone())
         .route("/explain", handler.clone())
         .route("/cardinality", handler.clone())
         .route("/clustering", handler.clone())
@@ -293,6 +296,7 @@ async fn page(api: &Api, request: &PageRequest, peer_timeout: Duration) -> Optio
         ("component", id) => component::page(api, id, request).await,
         ("targets", "") => Some(targets::page(api, request).await),
         ("target", location) => target::page(api, location, request).await,
+        ("logs", "") => Some(log_sources::page(api, request).await),
         ("explain", "") => Some(explain::page(api, request).await),
         ("cardinality", "") => Some(cardinality::page(api, request).await),
         ("clustering", "") => Some(cluster::page(api, request).await),

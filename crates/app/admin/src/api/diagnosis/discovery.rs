@@ -1,5 +1,6 @@
-//! Determines why no `prometheus.scrape` has a target.
+//! Determines why no `prometheus.scrape` has a target, or no log source.
 
+use std::cmp::Reverse;
 use std::collections::HashSet;
 
 use component::{HealthState, Targets};
@@ -16,6 +17,7 @@ use super::report::{Outcome, Stage, Step};
 use super::rules::RuleChain;
 use super::subject::Subject;
 use super::unscraped::{Cause, JobFit, Likelihood};
+use crate::api::log_sources;
 use crate::{Api, advice};
 
 /// Returns the possible causes among the discovery components and their rules.
@@ -34,13 +36,32 @@ pub(super) fn causes(api: &Api, components: &[ComponentInfo], subject: &Subject<
     for component in components.iter().filter(|component| provides_targets(&component.name)) {
         if component.referenced_by.is_empty() && component.module_id.is_empty() {
             causes.extend(unused_output(api, component, &mut search));
-        } else if may_reach_scrape(components, component) {
+        } else if may_reach(components, component, |name| name == "prometheus.scrape") {
             causes.extend(dropping_rule(api, component, &mut search));
             causes.extend(failure(api, component));
             causes.extend(restriction(api, component, subject));
         }
     }
     causes
+}
+
+/// Returns the rules that drop the subject before a log source, the likeliest cause first.
+pub(super) fn rules_dropping_logs(
+    api: &Api,
+    components: &[ComponentInfo],
+    subject: &Subject<'_>,
+) -> Vec<Step> {
+    let mut search = ListSearch { subject, results: Vec::new() };
+    let mut causes = Vec::new();
+
+    for component in components.iter().filter(|component| component.name == "discovery.relabel") {
+        if may_reach(components, component, log_sources::is_listed) {
+            causes.extend(dropping_rule(api, component, &mut search));
+        }
+    }
+
+    causes.sort_by_key(|cause| Reverse(cause.likelihood));
+    causes.into_iter().map(|cause| cause.step).collect()
 }
 
 /// Searches each list once. Many jobs can relabel the targets of one discovery.
@@ -62,8 +83,8 @@ impl ListSearch<'_, '_> {
     }
 }
 
-/// Returns false for the discovery of logs and profiles. References end at the boundary of a module.
-fn may_reach_scrape(components: &[ComponentInfo], start: &ComponentInfo) -> bool {
+/// Whether targets may reach a component whose name `is_consumer`. References end at a module's boundary.
+fn may_reach(components: &[ComponentInfo], start: &ComponentInfo, is_consumer: fn(&str) -> bool) -> bool {
     let mut visited = HashSet::new();
     let mut pending = vec![start];
 
@@ -71,7 +92,7 @@ fn may_reach_scrape(components: &[ComponentInfo], start: &ComponentInfo) -> bool
         let may_be_exported = !component.module_id.is_empty()
             && component.referenced_by.is_empty()
             && component.name.starts_with("discovery.");
-        if component.name == "prometheus.scrape" || !component.modules.is_empty() || may_be_exported {
+        if is_consumer(&component.name) || !component.modules.is_empty() || may_be_exported {
             return true;
         }
 

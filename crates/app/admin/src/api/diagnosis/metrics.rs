@@ -269,7 +269,8 @@ fn partly(mut loss: Diagnosis, other: &Diagnosis) -> Diagnosis {
     loss
 }
 
-fn ambiguous(subject: &Subject<'_>) -> Diagnosis {
+/// Reports that the name of the subject exists in several namespaces.
+pub(super) fn ambiguous(subject: &Subject<'_>) -> Diagnosis {
     let (prefix, name) = match subject.query {
         TargetQuery::Name(name) => (String::new(), name.object.as_str()),
         _ => {

@@ -1,9 +1,10 @@
-//! `/api/v1/explain`: follows a target and a metric from discovery to the receiver
-//! (`docs/development/adr/0090-explain-replays-labels.md`).
+//! `/api/v1/explain`: follows metrics, logs or spans from their source to the receiver
+//! (`docs/development/adr/0113-explain-observes-on-demand.md`).
 
 mod discovery;
 mod exporter;
 mod gap;
+mod items;
 pub(crate) mod job;
 mod metrics;
 mod monitors;
@@ -41,6 +42,7 @@ use tokio::sync::Semaphore;
 use crate::api::cardinality::Error;
 use crate::api::peer_query;
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
+use items::{Finding, ItemSignal};
 use query::TargetQuery;
 use report::{Diagnosis, Outcome};
 
@@ -49,10 +51,22 @@ const MAX_QUERY_BYTES: usize = 2_000;
 /// How long a request waits for other diagnoses to finish.
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A diagnosis reads the labels of all targets. One runs at a time, so that their costs do not add up.
+/// A diagnosis of metrics reads the labels of all targets. One runs at a time, which bounds the cost.
 static RUNNING: Semaphore = Semaphore::const_new(1);
 
-/// The query of a request, which is also the body of the survey request to peers.
+/// A diagnosis, and warnings about unresponsive nodes.
+type Explanation = (Diagnosis, Vec<String>);
+
+/// The query of a request.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(crate) struct Parameters {
+    target: String,
+    metric: String,
+    signal: String,
+}
+
+/// A target and a metric, which are also the body of the survey request to peers.
 #[derive(Clone, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(crate) struct Question {
@@ -73,7 +87,24 @@ impl Question {
             return Err("the metric must be a name, without labels, functions or wildcards".to_owned());
         }
 
-        TargetQuery::parse(target).map(drop)
+        if items::is_path(target) { Ok(()) } else { TargetQuery::parse(target).map(drop) }
+    }
+
+    /// Interprets the parameter `signal`. Returns `None` if metrics are requested, or are tried first.
+    fn item_signal(&self, signal: &str) -> Result<Option<ItemSignal>, String> {
+        let is_path = items::is_path(&self.target);
+
+        match signal {
+            "" => Ok((is_path && self.metric.is_empty()).then_some(ItemSignal::Logs)),
+            "metrics" => Ok(None),
+            "logs" | "traces" if !self.metric.is_empty() => {
+                Err(format!("a metric cannot be combined with the signal {signal}"))
+            }
+            "logs" => Ok(Some(ItemSignal::Logs)),
+            "traces" if is_path => Err("a file has no traces; name a service or a pod".to_owned()),
+            "traces" => Ok(Some(ItemSignal::Traces)),
+            _ => Err("the signal must be metrics, logs or traces".to_owned()),
+        }
     }
 
     /// Returns what else a word can mean if no target or series has it as a name.
@@ -101,13 +132,14 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     peer_query::serve(api, cluster, trace::REQUEST_KIND, trace::local);
     peer_query::serve(api, cluster, trace::RELATED_REQUEST_KIND, trace::local_related);
     peer_query::serve(api, cluster, response::REQUEST_KIND, response::local);
+    items::register_peer_handlers(api, cluster);
 }
 
 /// Handles `/api/v1/explain`.
-pub(crate) async fn get(State(api): State<Api>, Query(query): Query<Question>) -> Response {
+pub(crate) async fn get(State(api): State<Api>, Query(query): Query<Parameters>) -> Response {
     let data = api.data_runtime.clone();
     let response = async move {
-        match diagnose(&api, query.target.trim(), query.metric.trim()).await {
+        match diagnose(&api, query.target.trim(), query.metric.trim(), &query.signal).await {
             Ok((diagnosis, warnings)) => Json(success(json!(diagnosis), warnings)).into_response(),
             Err(Error::Invalid(error)) => bad_request(&error),
             Err(Error::Unavailable(error)) => {
@@ -118,30 +150,64 @@ pub(crate) async fn get(State(api): State<Api>, Query(query): Query<Question>) -
     respond_on_data_runtime(&data, response).await
 }
 
-/// Returns the diagnosis, and warnings about unresponsive nodes. An empty `target` or `metric` means all.
+/// Diagnoses a target. An empty `target` or `metric` means all, and an empty `signal` means the first one
+/// that has the target.
 pub(crate) async fn diagnose(
     api: &Api,
     target: &str,
     metric: &str,
-) -> Result<(Diagnosis, Vec<String>), Error> {
+    signal: &str,
+) -> Result<Explanation, Error> {
     let question = Question { target: target.to_owned(), metric: metric.to_owned() };
     question.validate().map_err(Error::Invalid)?;
+
+    if let Some(signal) = question.item_signal(signal).map_err(Error::Invalid)? {
+        let finding = items::diagnose(api, target, signal).await.map_err(Error::Invalid)?;
+        return Ok((finding.diagnosis, finding.warnings));
+    }
+
+    let (of_metrics, is_found) = diagnose_metrics(api, &question).await?;
+    if is_found || !signal.is_empty() || !metric.is_empty() {
+        return Ok(of_metrics);
+    }
+    Ok(diagnose_logs_and_traces(api, target).await.unwrap_or(of_metrics))
+}
+
+/// Tries each meaning of the question. Also returns whether one is known to apply.
+async fn diagnose_metrics(api: &Api, question: &Question) -> Result<(Explanation, bool), Error> {
     let Ok(_permit) = tokio::time::timeout(QUEUE_TIMEOUT, RUNNING.acquire()).await else {
         return Err(Error::Unavailable("the node is explaining other targets; retry later".to_owned()));
     };
 
-    let as_written = metrics::diagnose(api, &question).await.map_err(Error::Invalid)?;
+    let as_written = metrics::diagnose(api, question).await.map_err(Error::Invalid)?;
     if as_written.0.result.outcome != Outcome::NotFound {
-        return Ok(as_written);
+        return Ok((as_written, true));
     }
 
     for alternative in question.alternatives() {
         let (diagnosis, warnings) = metrics::diagnose(api, &alternative).await.map_err(Error::Invalid)?;
         if diagnosis.result.outcome != Outcome::NotFound {
-            return Ok((diagnosis, warnings));
+            // Any word may be the name of a pushed metric that was not observed yet.
+            let is_guess = alternative.target.is_empty() && diagnosis.result.outcome == Outcome::Unconfirmed;
+            return Ok(((diagnosis, warnings), !is_guess));
         }
     }
-    Ok(as_written)
+    Ok((as_written, false))
+}
+
+/// Returns the worse result of the two signals, or `None` if neither has the target.
+async fn diagnose_logs_and_traces(api: &Api, target: &str) -> Option<Explanation> {
+    let logs = items::diagnose(api, target, ItemSignal::Logs);
+    let traces = items::diagnose(api, target, ItemSignal::Traces);
+    let (logs, traces) = futures_util::future::join(logs, traces).await;
+
+    let mut findings: Vec<Finding> =
+        [logs, traces].into_iter().flatten().filter(|finding| finding.is_found).collect();
+    findings.sort_by_key(|finding| finding.diagnosis.result.outcome);
+
+    let Finding { mut diagnosis, warnings, .. } = findings.pop()?;
+    diagnosis.others.splice(..0, findings.into_iter().map(|other| other.diagnosis.result));
+    Some((diagnosis, warnings))
 }
 
 /// Returns the arguments of a component, if they have this type.
@@ -152,6 +218,18 @@ fn arguments_of<T: Send + Sync + 'static>(api: &Api, id: &str) -> Option<Arc<T>>
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn path_implies_logs_and_a_metric_excludes_them() {
+        let signal = |target: &str, metric: &str, signal: &str| {
+            Question { target: target.to_owned(), metric: metric.to_owned() }.item_signal(signal)
+        };
+
+        assert_eq!(signal("/var/log/a=b.log", "", ""), Ok(Some(ItemSignal::Logs)));
+        assert_eq!(signal("shop/cart", "", ""), Ok(None));
+        assert_eq!(signal("cart", "", "traces"), Ok(Some(ItemSignal::Traces)));
+        assert!(signal("cart", "up", "logs").is_err() && signal("cart", "", "spans").is_err());
+    }
 
     #[test]
     fn unknown_word_may_be_a_namespace_or_a_metric() {

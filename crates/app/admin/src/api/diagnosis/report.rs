@@ -84,6 +84,10 @@ pub enum Stage {
     Queue,
     /// The destination.
     Receiver,
+    /// The file, container or receiver from which logs or spans come.
+    Source,
+    /// A component that logs or spans pass through.
+    Processing,
 }
 
 impl Stage {
@@ -104,6 +108,8 @@ impl Stage {
             Self::WriteRules => "Write rules",
             Self::Queue => "Queue",
             Self::Receiver => "Receiver",
+            Self::Source => "Source",
+            Self::Processing => "Processing",
         }
     }
 }
@@ -180,7 +186,7 @@ pub struct MetricFate {
     pub result: Step,
 }
 
-/// Why the metrics of a target arrive or are missing.
+/// Why the metrics, logs or spans of a target arrive or are missing.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub struct Diagnosis {

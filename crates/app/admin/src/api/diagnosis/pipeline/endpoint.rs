@@ -153,8 +153,13 @@ impl PipelineBuilder<'_> {
     }
 }
 
-/// Describes what happens to the samples in a queue. Receivers do not respond for each series.
-fn delivery(writer: &ComponentInfo, url: &str, status: Option<&EndpointStatus>, max_lag: u64) -> Step {
+/// Describes what happens to the items in a queue. Receivers do not respond for each item.
+pub(crate) fn delivery(
+    writer: &ComponentInfo,
+    url: &str,
+    status: Option<&EndpointStatus>,
+    max_lag: u64,
+) -> Step {
     let health = &writer.health;
     let has_own_error =
         health.state >= HealthState::Unhealthy && !matches!(health.cause, HealthCause::Endpoints(_));
@@ -169,18 +174,19 @@ fn delivery(writer: &ComponentInfo, url: &str, status: Option<&EndpointStatus>, 
     let failures =
         if let HealthCause::Endpoints(failures) = &health.cause { failures.as_slice() } else { &[] };
     if let Some(failure) = failures.iter().find(|failure| failure.name == status.name) {
+        let rejected = format!("has rejected {}", status.items);
         let (outcome, state, remedy) = match failure.condition {
             EndpointCondition::Failing => (Outcome::NotSent, "fails", "Check the receiver."),
             EndpointCondition::RateLimited => {
                 (Outcome::Pending, "is rate limited", "Raise the limit, or send less.")
             }
             EndpointCondition::Rejecting | EndpointCondition::RejectingLargeShare => {
-                (Outcome::Unconfirmed, "has rejected samples", "Fix the cause that the receiver names.")
+                (Outcome::Unconfirmed, rejected.as_str(), "Fix the cause that the receiver names.")
             }
         };
 
         // The kind of error is that of the component, which can have several.
-        let advice = advice::for_kind(health.error_kind).filter(|_| failures.len() == 1);
+        let advice = advice::for_error(health.error_kind, &failure.error).filter(|_| failures.len() == 1);
         let text = format!("the endpoint {url} {state}: {}", failure.error);
         return Step::new(Stage::Receiver, outcome, text).with_remedy(advice.unwrap_or(remedy));
     }

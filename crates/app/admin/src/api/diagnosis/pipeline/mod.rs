@@ -2,7 +2,7 @@
 //! forward anything.
 
 mod builder;
-mod endpoint;
+pub(super) mod endpoint;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 

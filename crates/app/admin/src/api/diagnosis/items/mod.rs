@@ -1,0 +1,189 @@
+//! Diagnoses logs and traces. Every node observes its pipeline for a few seconds, and the node that has the
+//! request follows the observations (`docs/development/adr/0113-explain-observes-on-demand.md`).
+
+mod observation;
+mod path;
+mod selection;
+mod sources;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use cluster::Cluster;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+
+use super::gap::Gaps;
+use super::query::TargetQuery;
+use super::report::{Diagnosis, Outcome, Stage, Step};
+use super::subject::Subject;
+use super::unscraped::MAX_OTHER_CAUSES;
+use super::{metrics, survey};
+use crate::Api;
+use crate::api::peer_query;
+use crate::topology::ItemKind;
+use observation::{Observation, REQUEST_KIND, WINDOW};
+pub(super) use selection::is_path;
+
+/// The number of observations while items wait in a component. Together, they exceed the default
+/// `decision_wait` of tail sampling.
+const MAX_ROUNDS: usize = 7;
+
+/// A signal whose items are observed.
+#[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum ItemSignal {
+    Logs,
+    Traces,
+}
+
+impl ItemSignal {
+    const fn kinds(self) -> &'static [ItemKind] {
+        match self {
+            Self::Logs => &["log records", "log entries"],
+            Self::Traces => &["spans"],
+        }
+    }
+
+    /// Returns the name of its items in messages.
+    const fn items(self) -> &'static str {
+        match self {
+            Self::Logs => "logs",
+            Self::Traces => "spans",
+        }
+    }
+}
+
+/// The body of the peer request.
+#[derive(Clone, Deserialize, Serialize)]
+struct Request {
+    target: String,
+    signal: ItemSignal,
+}
+
+/// The observations by the name of the node.
+type Observations = BTreeMap<String, Observation>;
+
+/// The result for one signal.
+pub(super) struct Finding {
+    pub diagnosis: Diagnosis,
+    /// One for each node that did not respond.
+    pub warnings: Vec<String>,
+    /// Whether any node has a source or an item of the subject.
+    pub is_found: bool,
+}
+
+/// Registers the handler for peer requests.
+pub(super) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
+    peer_query::serve(api, cluster, REQUEST_KIND, observation::local);
+}
+
+/// Follows the logs or the spans of `target` on all nodes.
+pub(super) async fn diagnose(api: &Api, target: &str, signal: ItemSignal) -> Result<Finding, String> {
+    let query = if is_path(target) { TargetQuery::Any } else { TargetQuery::parse(target)? };
+    let subject = Subject::for_series(&query, target);
+    if subject.namespaces.len() > 1 {
+        return Ok(Finding { diagnosis: metrics::ambiguous(&subject), warnings: Vec::new(), is_found: true });
+    }
+
+    let request = Request { target: target.to_owned(), signal };
+    let (mut nodes, warnings) = observe(api, &request).await;
+
+    let mut gaps = Gaps::default();
+    warnings.iter().for_each(|warning| gaps.add(survey::silent_node(warning)));
+    nodes.values_mut().for_each(|node| gaps.merge(std::mem::take(&mut node.gaps)));
+
+    let items = format!("{} of {}", signal.items(), subject.title);
+    let followed = path::follow(&nodes, &items);
+    let is_found = followed.is_some();
+    let exists = is_path(target) || subject.exists();
+
+    let mut diagnosis = followed.unwrap_or_else(|| absence(&nodes, signal, &subject.title, exists));
+    gaps.qualify(&mut diagnosis);
+    Ok(Finding { diagnosis, warnings, is_found })
+}
+
+/// Observes all nodes at the same time, and again while items wait in a component.
+async fn observe(api: &Api, request: &Request) -> (Observations, Vec<String>) {
+    let mut names = vec![api.name.to_string()];
+    for peer in api.cluster.as_ref().map(Cluster::peers).unwrap_or_default().iter() {
+        if !peer.is_self {
+            names.push(peer.name.clone());
+        }
+    }
+
+    let mut nodes = Observations::new();
+    let mut warnings = Vec::new();
+    for _ in 0..MAX_ROUNDS {
+        let mut calls = Vec::new();
+        for name in &names {
+            calls.push(peer_query::call(api, name, REQUEST_KIND, request.clone(), observation::local));
+        }
+        let responses = join_all(calls).await;
+
+        // A node that fails is left out of later rounds, so that it delays the result only once.
+        for (name, response) in std::mem::take(&mut names).into_iter().zip(responses) {
+            match response {
+                Ok(mut latest) => {
+                    latest.add_earlier(nodes.remove(&name).unwrap_or_default());
+                    nodes.insert(name.clone(), latest);
+                    names.push(name);
+                }
+                Err(error) => {
+                    let (prefix, items) = (peer_query::PARTIAL_PREFIX, request.signal.items());
+                    warnings.push(format!("{prefix}{name} did not report its {items}: {error}"));
+                }
+            }
+        }
+
+        if !path::is_waiting(&nodes) {
+            break;
+        }
+    }
+    (nodes, warnings)
+}
+
+/// Diagnoses a subject of which no node has a source or an item. It `exists` if it is a path, or known to
+/// Kubernetes.
+fn absence(nodes: &Observations, signal: ItemSignal, title: &str, exists: bool) -> Diagnosis {
+    let items = signal.items();
+    let seconds = WINDOW.as_secs();
+
+    let mut causes: Vec<Step> = Vec::new();
+    for cause in nodes.values().flat_map(|node| &node.causes) {
+        if causes.len() <= MAX_OTHER_CAUSES && !causes.contains(cause) {
+            causes.push(cause.clone());
+        }
+    }
+
+    // Only a rule is known to concern the subject.
+    let rule = causes.iter().position(|cause| cause.stage == Stage::TargetRules);
+    let receiver = nodes.values().find_map(|node| node.receiver.as_ref()).filter(|_| !is_path(title));
+    let silence = receiver.map(|receiver| {
+        let text = format!("no {items} of {title} arrived in {seconds} s, for example at {receiver}");
+        Step::new(Stage::Source, Outcome::Unconfirmed, text).with_remedy(
+            "Repeat the command while the application is active, and check its endpoint and service.name.",
+        )
+    });
+
+    let result = match (rule, silence) {
+        (Some(index), silence) => {
+            let mut diagnosis = Diagnosis::ending_at(Vec::new(), causes.remove(index));
+            let mut gaps = Gaps::default();
+            silence.into_iter().for_each(|gap| gaps.add(gap));
+            gaps.qualify(&mut diagnosis);
+            return Diagnosis { others: causes, ..diagnosis };
+        }
+        (None, Some(silence)) => silence,
+        (None, None) if signal == ItemSignal::Traces => {
+            Step::failed(Stage::Source, "no component receives spans")
+                .with_remedy("Add an otelcol.receiver.otlp with traces in its output block.")
+        }
+        (None, None) if exists => Step::failed(Stage::Source, format!("no component reads {title}"))
+            .with_remedy("Check the paths and the targets of the log sources, which the page /logs lists."),
+        (None, None) => Step::new(Stage::Source, Outcome::NotFound, format!("no log source matches {title}"))
+            .with_remedy("Name a pod, a workload, a job, or the absolute path of a file."),
+    };
+    Diagnosis { others: causes, ..Diagnosis::ending_at(Vec::new(), result) }
+}

@@ -1,0 +1,354 @@
+//! Observes the items of a subject in this node's components. The result has no content of any item, so it
+//! does not require live debugging to be enabled.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use component::{HealthCause, HealthState, ItemSelector, OutcomeFilter, TapEvent};
+use runtime::ComponentInfo;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+
+use super::selection::Selection;
+use super::sources::{self, Source};
+use super::{ItemSignal, Request};
+use crate::api::delivery::{self, EndpointStatus};
+use crate::api::diagnosis::gap::Gaps;
+use crate::api::diagnosis::pipeline::endpoint;
+use crate::api::diagnosis::report::{Outcome, Stage, Step};
+use crate::api::{log_sources, watch};
+use crate::topology::{self, ItemKind, Topology};
+use crate::ui::number;
+use crate::{Api, advice};
+
+/// The kind of the peer request.
+pub(super) const REQUEST_KIND: &str = "explain.observe";
+/// The length of an observation. OpenTelemetry SDKs export every 5 s, and a peer request may take 10 s.
+pub(super) const WINDOW: Duration = Duration::from_secs(6);
+/// A queue has a backlog if it is behind by this much.
+const MAX_LAG_SECONDS: u64 = 60;
+
+/// The components that drop lines without counting them in their tap.
+const LOKI_FILTERS: [&str; 3] = ["loki.process", "loki.relabel", "loki.secretfilter"];
+/// The components that only print their input.
+const PRINTERS: [&str; 2] = ["loki.echo", "otelcol.exporter.debug"];
+const LOKI_CONVERTER: &str = "otelcol.exporter.loki";
+const METRICS_CONVERTER: &str = "otelcol.exporter.prometheus";
+const TAIL_SAMPLER: &str = "otelcol.processor.tail_sampling";
+
+/// What a component has done with all items since it was built. It applies if none of the subject was seen.
+#[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Losses {
+    None,
+    #[default]
+    Possible,
+    All,
+}
+
+/// A component that carries the signal.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Hop {
+    pub location: String,
+    /// The components that it forwards the signal to.
+    pub next: Vec<String>,
+    /// If there are none, what happens to its input. A writer has a step for each endpoint.
+    pub ends: Vec<Step>,
+    /// Whether it may hold items for longer than an observation.
+    pub is_buffer: bool,
+    /// Whether it may pass items to its counterpart on another node.
+    pub is_clustered: bool,
+    pub losses: Losses,
+    /// Whether an item of the subject was seen that it did not drop.
+    pub has_passed: bool,
+    /// What has dropped an item of the subject. It completes the phrase "dropped by".
+    pub dropped_by: Option<String>,
+}
+
+impl Hop {
+    pub const fn is_seen(&self) -> bool {
+        self.has_passed || self.dropped_by.is_some()
+    }
+
+    fn record(&mut self, event: TapEvent) {
+        if !event.is_dropped() {
+            self.has_passed = true;
+        } else if self.dropped_by.is_none() {
+            self.dropped_by = Some(event.dropped_by.unwrap_or_else(|| "its rules".to_owned()));
+        }
+    }
+}
+
+/// The findings of one node, which are also the peer response.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct Observation {
+    /// By the ID of the component.
+    pub hops: BTreeMap<String, Hop>,
+    /// The log sources of the subject, failing ones first.
+    pub sources: Vec<Source>,
+    /// A component whose senders cannot be listed, such as an OTLP receiver.
+    pub receiver: Option<String>,
+    /// Why the subject may have no source.
+    pub causes: Vec<Step>,
+    pub gaps: Gaps,
+}
+
+impl Observation {
+    /// Adds the items that an earlier round has seen.
+    pub fn add_earlier(&mut self, earlier: Self) {
+        for (id, before) in earlier.hops {
+            if let Some(hop) = self.hops.get_mut(&id) {
+                hop.has_passed |= before.has_passed;
+                hop.dropped_by = before.dropped_by.or(hop.dropped_by.take());
+            }
+        }
+    }
+}
+
+/// Observes this node. It returns at once if no component carries the signal.
+pub(super) async fn local(api: Api, request: Request) -> Result<Observation, String> {
+    let Request { target, signal } = request;
+    let selection = Arc::new(Selection::new(&target)?);
+
+    let components = api.controller.components();
+    let topology = Topology::read(&api.controller, &components);
+    let mut observation =
+        Observation { hops: hops(&components, &topology, signal), ..Observation::default() };
+    if observation.hops.is_empty() {
+        return Ok(observation);
+    }
+
+    let Ok(_permit) = watch::VIEWERS.try_acquire() else {
+        return Err("live debugging has too many viewers".to_owned());
+    };
+    let selector = ItemSelector { kinds: signal.kinds(), labels: selection.clone() };
+    let before = delivery::local_endpoints(&api.controller, &api.flows);
+    let subscriptions = subscribe(&api, &observation.hops, &selector);
+    tokio::time::sleep(WINDOW).await;
+
+    // A subscription keeps its first events, which suffice because only their outcomes matter.
+    for (id, mut events) in subscriptions {
+        while let Some((hop, event)) = observation.hops.get_mut(&id).zip(events.try_recv().ok()) {
+            hop.record(event);
+        }
+    }
+
+    if signal == ItemSignal::Logs {
+        sources::add_matching(&api, &selection, &mut observation).await;
+    }
+
+    // Health may have changed during the observation.
+    let components = api.controller.components();
+    let after = delivery::local_endpoints(&api.controller, &api.flows);
+    let state = NodeState { api: &api, topology: &topology, signal, before, after };
+    state.complete(&components, &mut observation);
+
+    if observation.sources.is_empty() && !observation.hops.values().any(Hop::is_seen) {
+        observation.causes = sources::causes(&api, &components, &observation, &target, signal);
+    }
+    Ok(observation)
+}
+
+/// Returns the components that carry the signal, with their connections.
+fn hops(components: &[ComponentInfo], topology: &Topology, signal: ItemSignal) -> BTreeMap<String, Hop> {
+    let names: HashMap<&str, &str> =
+        components.iter().map(|component| (component.id.as_str(), component.name.as_str())).collect();
+    let accepts = |id: &str| {
+        let name = names.get(id).copied().unwrap_or_default();
+        name.starts_with("loki.") || (name.starts_with("otelcol.") && name != "otelcol.receiver.prometheus")
+    };
+
+    let mut hops: BTreeMap<String, Hop> = BTreeMap::new();
+    for ComponentInfo { id, name, .. } in components {
+        // Without an `output` block, a component has the same receivers for every kind of item.
+        let is_exporter = name.starts_with("otelcol.exporter.");
+        let can_forward = match signal {
+            ItemSignal::Logs => !is_exporter || name == LOKI_CONVERTER,
+            ItemSignal::Traces => {
+                !is_exporter && (topology::has_output_block(name) || name.starts_with("beyla."))
+            }
+        };
+
+        let receivers = topology.receivers(id, signal.kinds()[0]).filter(|to| can_forward && accepts(to));
+        let next: Vec<String> = receivers.map(str::to_owned).collect();
+        for to in &next {
+            hops.entry(to.clone()).or_default();
+        }
+
+        let is_log_source = name.starts_with("loki.source.") || log_sources::is_listed(name);
+        if !next.is_empty() || (signal == ItemSignal::Logs && is_log_source) {
+            hops.entry(id.clone()).or_default().next = next;
+        }
+    }
+    hops
+}
+
+fn subscribe(
+    api: &Api,
+    hops: &BTreeMap<String, Hop>,
+    selector: &ItemSelector,
+) -> Vec<(String, mpsc::Receiver<TapEvent>)> {
+    let mut subscriptions = Vec::new();
+
+    for (id, hop) in hops {
+        let Some(tap) = api.controller.tap(id) else { continue };
+
+        // Each outcome has its own rate limit, so that a frequent one does not hide the other.
+        let outcomes: &[OutcomeFilter] = if hop.next.is_empty() {
+            &[OutcomeFilter::All]
+        } else {
+            &[OutcomeFilter::Forwarded, OutcomeFilter::Dropped]
+        };
+        for outcome in outcomes {
+            subscriptions.push((id.clone(), tap.subscribe_to(selector.clone(), *outcome)));
+        }
+    }
+    subscriptions
+}
+
+/// The counters and the queues of this node.
+struct NodeState<'a> {
+    api: &'a Api,
+    topology: &'a Topology,
+    signal: ItemSignal,
+    /// The endpoints at the start of the observation.
+    before: Vec<EndpointStatus>,
+    /// The endpoints at its end.
+    after: Vec<EndpointStatus>,
+}
+
+impl NodeState<'_> {
+    /// Adds the state of each component to its hop.
+    fn complete(&self, components: &[ComponentInfo], observation: &mut Observation) {
+        for component in components {
+            let Some(hop) = observation.hops.get_mut(&component.id) else { continue };
+            let name = component.name.as_str();
+
+            hop.location = syntax::redact_urls(&component.location).into_owned();
+            hop.is_clustered = name == TAIL_SAMPLER;
+            hop.is_buffer = hop.is_clustered || name == "otelcol.processor.batch";
+            hop.losses = self.losses(component);
+            if hop.next.is_empty() {
+                hop.ends = self.ends(component).into_iter().map(|end| end.at(&component.location)).collect();
+            }
+
+            if !component.has_receiver && !log_sources::is_listed(name) && !is_of_other_origin(name) {
+                observation.receiver.get_or_insert_with(|| component.id.clone());
+            }
+        }
+    }
+
+    fn endpoints(&self, id: &str) -> Vec<&EndpointStatus> {
+        let kinds = self.signal.kinds();
+        self.after.iter().filter(|status| status.component == id && kinds.contains(&status.items)).collect()
+    }
+
+    fn total(&self, counts: Option<Vec<(ItemKind, u64)>>) -> u64 {
+        let counts = counts.into_iter().flatten();
+        counts.filter(|(kind, _)| self.signal.kinds().contains(kind)).map(|(_, count)| count).sum()
+    }
+
+    fn losses(&self, component: &ComponentInfo) -> Losses {
+        let controller = &self.api.controller;
+        let sent = |id: &str| self.total(controller.tap(id).map(|tap| tap.sent()));
+
+        if LOKI_FILTERS.contains(&component.name.as_str()) {
+            let forwarded = sent(&component.id);
+            let received: u64 = self.topology.senders(&component.id).into_iter().map(sent).sum();
+
+            return match forwarded {
+                _ if forwarded == received => Losses::None,
+                0 => Losses::All,
+                _ => Losses::Possible,
+            };
+        }
+
+        let has_lost = self.endpoints(&component.id).iter().any(|status| status.lost_samples > 0);
+        let has_dropped = self.total(controller.tap(&component.id).map(|tap| tap.dropped())) > 0;
+        if has_lost || has_dropped || component.name == TAIL_SAMPLER {
+            Losses::Possible
+        } else {
+            Losses::None
+        }
+    }
+
+    /// Describes what a component does with the items that it forwards to no other.
+    fn ends(&self, component: &ComponentInfo) -> Vec<Step> {
+        let ComponentInfo { id, name, health, .. } = component;
+        let items = self.signal.items();
+
+        let endpoints = self.endpoints(id);
+        if !endpoints.is_empty() {
+            let steps = endpoints.into_iter().map(|status| self.delivery(component, status));
+            return steps.chain(self.unassigned_failure(component)).collect();
+        }
+
+        let is_exporter =
+            name.starts_with("otelcol.exporter.") && name != LOKI_CONVERTER && name != METRICS_CONVERTER;
+        let step = if PRINTERS.contains(&name.as_str()) {
+            Step::failed(Stage::Forwarding, format!("{id} only prints the {items}"))
+                .with_remedy("Forward them to a writer or an exporter too.")
+        } else if !is_exporter && name != "loki.write" {
+            Step::failed(Stage::Forwarding, format!("{id} forwards {items} to no component"))
+                .with_remedy("Connect it, or its sender, to a writer or an exporter.")
+        } else if health.state >= HealthState::Unhealthy {
+            Step::failed(Stage::Receiver, format!("{id} fails: {}", health.message))
+        } else {
+            let text = format!("{id} has no delivery status for {items}, and reports: {}", health.message);
+            Step::new(Stage::Queue, Outcome::Unconfirmed, text)
+        };
+        vec![step]
+    }
+
+    /// Reports a failing endpoint that has another name in the metrics, like a backend of a load balancer.
+    fn unassigned_failure(&self, writer: &ComponentInfo) -> Option<Step> {
+        let HealthCause::Endpoints(failures) = &writer.health.cause else { return None };
+        let has_status =
+            |name: &str| self.after.iter().any(|status| status.component == writer.id && status.name == name);
+
+        let failure = failures.iter().find(|failure| !has_status(&failure.name))?;
+        let text = format!("an endpoint of {} fails: {}", writer.id, failure.error);
+        let remedy = advice::for_error(writer.health.error_kind, &failure.error).unwrap_or_default();
+        Some(Step::new(Stage::Receiver, Outcome::Unconfirmed, text).with_remedy(remedy))
+    }
+
+    fn delivery(&self, writer: &ComponentInfo, status: &EndpointStatus) -> Step {
+        let EndpointStatus { url, items, .. } = status;
+        let mut step = endpoint::delivery(writer, url, Some(status), MAX_LAG_SECONDS);
+        if step.stage == Stage::Queue && step.outcome == Outcome::Pending {
+            // The remedy names arguments of remote write.
+            step.remedy = "Repeat the command, and check collector cluster delivery.".to_owned();
+        }
+
+        let is_same =
+            |other: &&EndpointStatus| other.component == status.component && other.name == status.name;
+        let Some(before) = self.before.iter().find(is_same).filter(|_| step.outcome == Outcome::Sent) else {
+            return step;
+        };
+
+        // These writers report no lag, so a receiver that hangs is noticed by the queue's progress.
+        let lost = status.lost_samples.saturating_sub(before.lost_samples);
+        let is_stalled = before.waiting_samples > 0 && status.sent_samples == before.sent_samples;
+        if lost > 0 {
+            let text = format!("the queue for {url} has just lost {} {items}", number(lost));
+            Step::new(Stage::Queue, Outcome::Unconfirmed, text)
+                .with_remedy("Check collector cluster delivery.")
+        } else if is_stalled && status.waiting_samples > 0 {
+            let text = format!("{} {items} wait in the queue for {url}", number(status.waiting_samples));
+            Step::new(Stage::Queue, Outcome::Pending, text).with_remedy("Check the receiver's latency.")
+        } else if writer.name == "otelcol.exporter.loadbalancing" {
+            // Its backends are often the nodes of this cluster.
+            Step { stage: Stage::Forwarding, ..step }
+        } else {
+            step
+        }
+    }
+}
+
+/// Whether a source produces items about something other than applications.
+fn is_of_other_origin(name: &str) -> bool {
+    name == "loki.source.windowsevent" || name.starts_with("database_observability.")
+}
