@@ -2,6 +2,7 @@
 
 mod causes;
 mod items;
+mod judged;
 mod nodes;
 mod sources;
 

@@ -140,5 +140,5 @@ pub(crate) fn lint_scheme(component: &str, block: &Block) -> Option<Diagnostic> 
     let (name, _) = scheme.split_once(':').filter(|(name, _)| ["http", "https"].contains(name))?;
 
     let finding = warning(expr, "a scheme is only the name of a protocol, so every scrape fails");
-    Some(finding.with_replacement(expr.span, Some(&syntax::quoted(name))))
+    Some(finding.with_replacement(expr.span, Some(&quoted(name))))
 }

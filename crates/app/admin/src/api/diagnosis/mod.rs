@@ -122,6 +122,13 @@ impl Question {
         if metric.is_empty() && consists_of("_:") && !has_port {
             alternatives.push(Self { target: String::new(), metric: target.clone() });
         }
+
+        // A namespace can have the name of a kind, such as `probes`.
+        let is_kind_and_name = consists_of("-./") && target.matches('/').count() == 1;
+        if is_kind_and_name && TargetQuery::parse(target).is_ok_and(|query| query.name().is_none()) {
+            let of_kind = |kind| Self { target: format!("{kind}/{target}"), metric: metric.clone() };
+            alternatives.extend(["pod", "service"].map(of_kind));
+        }
         alternatives
     }
 }
@@ -241,6 +248,7 @@ mod tests {
         assert_eq!(alternatives("up", ""), ["ns/up ", " up"]);
         assert_eq!(alternatives("node_load1", ""), [" node_load1"]);
         assert_eq!(alternatives("kube-system", "up"), ["ns/kube-system up"]);
+        assert_eq!(alternatives("job/cart", ""), ["pod/job/cart ", "service/job/cart "]);
         assert!(alternatives("localhost:9100", "").is_empty() && alternatives("shop/cart", "").is_empty());
     }
 }
