@@ -36,9 +36,9 @@ pub(super) async fn describe_age(target: &Target, inspector: &JobInspector, metr
         Duration::from_millis(jiff::Timestamp::now().as_millisecond().checked_sub(newest)?.try_into().ok()?);
     (age > LOOKBACK).then(|| {
         format!(
-            "Its timestamp is {} old, so an instant query does not find it. Correct the timestamp at the target, \
+            "Its timestamp is {} min old, so an instant query does not find it. Correct the timestamp at the target, \
              or set honor_timestamps = false.",
-            syntax::format_duration(age)
+            age.as_secs() / 60
         )
     })
 }
