@@ -212,10 +212,13 @@ impl KubernetesFleet {
         let workload = &self.workloads[member.workload];
         let id = format!("{:016x}", self.pod(slot, revision).seed());
 
-        let mut metadata = workload.metadata(&self.pod_name(slot, revision), resume);
+        // Kubernetes names a pod after its controller, and appends a suffix.
+        let name = self.pod_name(slot, revision);
+        let controller = name.rsplit_once('-').map_or(name.as_str(), |(controller, _)| controller);
+
+        let mut metadata = workload.metadata(&name, resume);
         metadata["uid"] = self.pod_uid(slot, revision).into();
-        metadata["ownerReferences"] =
-            json!([{"kind": "ReplicaSet", "name": workload.name, "controller": true}]);
+        metadata["ownerReferences"] = json!([{"kind": "ReplicaSet", "name": controller, "controller": true}]);
         if workload.exposure == Exposure::Annotations {
             workload.annotate(&mut metadata);
         }
