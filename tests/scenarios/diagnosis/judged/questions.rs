@@ -43,6 +43,11 @@ pub struct Question<'a> {
 }
 
 impl Question<'_> {
+    /// Whether it is about all metrics of the target.
+    pub fn is_about_all_metrics(&self) -> bool {
+        self.signal == "metrics" && self.metric.is_empty()
+    }
+
     pub fn path(&self) -> String {
         let parameters = [("target", self.target.as_str()), ("metric", self.metric), ("signal", self.signal)];
         let mut query = url::form_urlencoded::Serializer::new(String::new());

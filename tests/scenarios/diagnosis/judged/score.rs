@@ -66,12 +66,18 @@ impl Score {
         let line = result.to_string();
         let description = format!("{question}; stored: {stored:?}; planted: {faults:?}\n    {line}");
 
+        // Without a metric, it is documented as `Sent` that write rules drop some series. The line must name one.
+        let is_intended = question.is_about_all_metrics()
+            && faults.iter().all(|fault| *fault == Fault::WriteRule)
+            && names(&line, Fault::WriteRule);
+
         self.questions += 1;
         match (result.outcome, stored) {
             (Outcome::Sent, Stored::All)
             | (Outcome::Partial, Stored::Part)
             | (Outcome::NotSent, Stored::Nothing | Stored::NoSource)
             | (Outcome::NotFound, Stored::NoSource) => {}
+            (Outcome::Sent, Stored::Part) if is_intended => {}
             // "Not sent yet" states that the data will arrive, so it is wrong for data that is lost.
             (Outcome::Unconfirmed, _) | (Outcome::Pending, Stored::All) => {
                 self.unconfirmed.push(description.clone());

@@ -126,7 +126,8 @@ fn invalid_targets(api: &Api, subject: &Subject<'_>) -> Vec<Cause> {
     causes
 }
 
-fn exported_targets(api: &Api, id: &str) -> Option<LabelsList> {
+/// Returns the targets that a component exports.
+pub(super) fn exported_targets(api: &Api, id: &str) -> Option<LabelsList> {
     let exports = api.controller.exports(id)?.to_object()?;
     let targets = exports.get("targets").or_else(|| exports.get("output"))?;
     Some(Targets::from_value(targets).ok()?.0)

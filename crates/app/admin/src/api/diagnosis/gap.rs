@@ -8,8 +8,14 @@ use super::report::{Diagnosis, Outcome, Step};
 const MAX_GAPS: usize = 5;
 
 /// Distinct steps that each describe one unchecked path, the most specific first.
-#[derive(Default, Deserialize, Serialize)]
+#[derive(Clone, Default, Deserialize, Serialize)]
 pub(super) struct Gaps(Vec<Step>);
+
+impl From<Step> for Gaps {
+    fn from(gap: Step) -> Self {
+        Self(vec![gap])
+    }
+}
 
 impl Gaps {
     pub fn add(&mut self, gap: Step) {

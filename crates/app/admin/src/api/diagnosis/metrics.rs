@@ -5,13 +5,14 @@ use std::cmp::Reverse;
 use runtime::ComponentInfo;
 
 use super::gap::Gaps;
-use super::query::{ObjectKind, TargetQuery};
+use super::pushes::Pushes;
+use super::query::{Name, ObjectKind, TargetQuery};
 use super::report::{Diagnosis, Outcome, Stage, Step};
 use super::search::{self, Matches};
 use super::sent::Sent;
 use super::subject::Subject;
 use super::survey::{self, Survey};
-use super::unscraped::{self, Likelihood, MAX_OTHER_CAUSES};
+use super::unscraped::{self, Cause, Likelihood, MAX_OTHER_CAUSES};
 use super::{Question, discovery, monitors, scraped};
 use crate::Api;
 use crate::api::listing::{self, TargetFilter};
@@ -30,8 +31,18 @@ static REPORTERS: [Reporter; 2] = [
     Reporter { prefix: "kube_", title: "kube-state-metrics", words: "kube state metrics" },
 ];
 
-/// Returns the diagnosis, and warnings about unresponsive nodes.
-pub(super) async fn diagnose(api: &Api, question: &Question) -> Result<(Diagnosis, Vec<String>), String> {
+/// The result for one meaning of a query.
+#[derive(Default)]
+pub(super) struct MetricsFinding {
+    pub diagnosis: Diagnosis,
+    /// One for each node that did not respond.
+    pub warnings: Vec<String>,
+    /// What remains to be checked.
+    pub pushes: Pushes,
+}
+
+/// Diagnoses the series that are scraped, or that reach a writer.
+pub(super) async fn diagnose(api: &Api, question: &Question) -> Result<MetricsFinding, String> {
     let query = TargetQuery::parse(&question.target)?;
     let mut subject = Subject::resolve(&query, &question.target);
 
@@ -39,7 +50,7 @@ pub(super) async fn diagnose(api: &Api, question: &Question) -> Result<(Diagnosi
     let (down, down_elsewhere) = survey.take_down();
     let known = search::find(api, &mut subject, &down);
     if subject.namespaces.len() > 1 {
-        return Ok((ambiguous(&subject), Vec::new()));
+        return Ok(MetricsFinding { diagnosis: ambiguous(&subject), ..MetricsFinding::default() });
     }
 
     let mut matches = Matches::choose(down, &mut survey, known);
@@ -55,6 +66,7 @@ pub(super) async fn diagnose(api: &Api, question: &Question) -> Result<(Diagnosi
     let inquiry = Inquiry { api, components: &components, question };
     let own = scraped::diagnose(api, &components, matches, &question.metric, None).await;
 
+    let mut pushes = Pushes::default();
     let diagnosis = match own {
         Some(mut own) if has_series(&own) && own.result.outcome != Outcome::NotSent => {
             if own.result.outcome == Outcome::Sent {
@@ -63,6 +75,7 @@ pub(super) async fn diagnose(api: &Api, question: &Question) -> Result<(Diagnosi
             inquiry.add_unscraped(&subject, own).await
         }
         own => {
+            pushes = Pushes::new(&subject, &survey.sent);
             let mut diagnosis = inquiry.beyond_own_targets(subject, own, survey).await;
             if diagnosis.result.outcome == Outcome::Sent {
                 warnings.iter().for_each(|warning| unchecked.add(survey::silent_node(warning)));
@@ -74,7 +87,7 @@ pub(super) async fn diagnose(api: &Api, question: &Question) -> Result<(Diagnosi
             diagnosis
         }
     };
-    Ok((diagnosis, warnings))
+    Ok(MetricsFinding { diagnosis, warnings, pushes })
 }
 
 /// Whether a diagnosis has followed series, so that it is about the requested metric.
@@ -216,15 +229,30 @@ impl Inquiry<'_> {
             subject.resolve_by_labels();
         }
 
-        let mut causes = discovery::causes(self.api, self.components, &subject);
-        causes.extend(monitors::causes(self.api, self.components, &subject).await);
+        let causes = self.causes(&subject).await;
+        let is_job = |name: &str| name == "prometheus.scrape" || name.starts_with("prometheus.operator.");
+        let has_jobs = self.components.iter().any(|component| is_job(&component.name));
+        unscraped::conclude(subject, own, causes, has_jobs)
+    }
+
+    /// Returns the reasons why the subject may not be scraped, the likeliest first.
+    async fn causes(&self, subject: &Subject<'_>) -> Vec<Cause> {
+        let mut causes = discovery::causes(self.api, self.components, subject);
+        causes.extend(monitors::causes(self.api, self.components, subject).await);
         causes.sort_by_key(|cause| Reverse(cause.likelihood));
-        unscraped::conclude(subject, own, causes)
+        causes
     }
 
     /// Adds the parts of the subject that have no target.
     async fn add_unscraped(&self, subject: &Subject<'_>, mut diagnosis: Diagnosis) -> Diagnosis {
-        unscraped::report_pods(subject, &mut diagnosis);
+        if let Some(pod) = subject.unscraped_pods.first() {
+            let text = format!("pod/{pod}");
+            let query = TargetQuery::Name(Name::new(&text));
+            let example = Subject::resolve(&query, &text);
+
+            let causes = self.causes(&example).await;
+            unscraped::report_pod(pod, causes, &mut diagnosis);
+        }
 
         // The metrics of a sidecar must not hide a mistake in the monitor of the application.
         if self.question.metric.is_empty() && !subject.objects.is_empty() {

@@ -9,6 +9,7 @@ pub(crate) mod job;
 mod metrics;
 mod monitors;
 pub(crate) mod pipeline;
+mod pushes;
 pub(crate) mod query;
 mod rejections;
 pub mod report;
@@ -43,6 +44,7 @@ use crate::api::cardinality::Error;
 use crate::api::peer_query;
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
 use items::{Finding, ItemSignal};
+use metrics::MetricsFinding;
 use query::TargetQuery;
 use report::{Diagnosis, Outcome};
 
@@ -182,24 +184,47 @@ pub(crate) async fn diagnose(
 
 /// Tries each meaning of the question. Also returns whether one is known to apply.
 async fn diagnose_metrics(api: &Api, question: &Question) -> Result<(Explanation, bool), Error> {
+    let (finding, questions, is_found) = choose_meaning(api, question).await?;
+    let MetricsFinding { mut diagnosis, warnings, pushes } = finding;
+
+    // An observation takes seconds and reads no targets, so other diagnoses do not wait for it.
+    let is_dropped = pushes.check(api, &questions, &mut diagnosis).await;
+    Ok(((diagnosis, warnings), is_found || is_dropped))
+}
+
+/// Returns the finding for the first meaning that has a result, the meanings that remain possible, and whether
+/// one is known to apply.
+async fn choose_meaning(
+    api: &Api,
+    question: &Question,
+) -> Result<(MetricsFinding, Vec<Question>, bool), Error> {
     let Ok(_permit) = tokio::time::timeout(QUEUE_TIMEOUT, RUNNING.acquire()).await else {
         return Err(Error::Unavailable("the node is explaining other targets; retry later".to_owned()));
     };
 
     let as_written = metrics::diagnose(api, question).await.map_err(Error::Invalid)?;
-    if as_written.0.result.outcome != Outcome::NotFound {
-        return Ok((as_written, true));
+    let mut questions = vec![question.clone()];
+    if as_written.diagnosis.result.outcome != Outcome::NotFound {
+        return Ok((as_written, questions, true));
     }
 
     for alternative in question.alternatives() {
-        let (diagnosis, warnings) = metrics::diagnose(api, &alternative).await.map_err(Error::Invalid)?;
-        if diagnosis.result.outcome != Outcome::NotFound {
-            // Any word may be the name of a pushed metric that was not observed yet.
-            let is_guess = alternative.target.is_empty() && diagnosis.result.outcome == Outcome::Unconfirmed;
-            return Ok(((diagnosis, warnings), !is_guess));
+        let finding = metrics::diagnose(api, &alternative).await.map_err(Error::Invalid)?;
+        let outcome = finding.diagnosis.result.outcome;
+        if outcome == Outcome::NotFound {
+            questions.push(alternative);
+            continue;
         }
+
+        // Any word may be the name of a pushed metric that was not observed yet.
+        let is_guess = alternative.target.is_empty() && outcome == Outcome::Unconfirmed;
+        if !is_guess {
+            questions.clear();
+        }
+        questions.insert(0, alternative);
+        return Ok((finding, questions, !is_guess));
     }
-    Ok((as_written, false))
+    Ok((as_written, questions, false))
 }
 
 /// Returns the worse result of the two signals, or `None` if neither has the target.

@@ -1,7 +1,7 @@
 //! Finds the series about a subject that reach this node's writers from other sources than its own targets.
 //! It reads the same snapshots as the cardinality explorer.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use model::{Layout, SeriesRef};
@@ -10,11 +10,12 @@ use runtime::ComponentInfo;
 use serde::{Deserialize, Serialize};
 
 use super::gap::Gaps;
+use super::items::drops::{self, DroppingComponent};
 use super::pipeline::{OperationId, PipelineBuilder};
 use super::rejections::Rejection;
 use super::report::{Diagnosis, Outcome, Stage, Step};
 use super::series;
-use super::subject::Subject;
+use super::subject::{MAX_PODS, Subject};
 use super::tally::Tally;
 use crate::Api;
 use crate::api::delivery;
@@ -39,6 +40,12 @@ pub(super) struct Sent {
     pub series: usize,
     /// Whether any of them is pushed.
     pub is_pushed: bool,
+    /// The first pods that they name.
+    pub pods: BTreeSet<String>,
+    /// Whether an application may not have pushed since the recording began.
+    pub is_recording_recent: bool,
+    /// The components that keep some pushes from the writers.
+    pub dropping: Vec<DroppingComponent>,
     pub gaps: Gaps,
 }
 
@@ -47,13 +54,27 @@ impl Sent {
         self.diagnoses.extend(other.diagnoses);
         self.series += other.series;
         self.is_pushed |= other.is_pushed;
+        self.pods.extend(other.pods);
+        self.is_recording_recent |= other.is_recording_recent;
+        self.dropping.extend(other.dropping);
         self.gaps.merge(other.gaps);
+    }
+
+    fn add_pods(&mut self, series: SeriesRef<'_>) {
+        for pod in series::pod_names(series) {
+            if self.pods.len() < MAX_PODS && !self.pods.contains(pod) {
+                self.pods.insert(pod.to_owned());
+            }
+        }
     }
 
     /// Removes the results of the nodes, and combines them. A node that loses data comes first.
     pub fn take_diagnosis(&mut self) -> Option<Diagnosis> {
         let mut nodes = std::mem::take(&mut self.diagnoses);
-        nodes.sort_by_key(|node| std::cmp::Reverse(node.result.outcome));
+        nodes.sort_by_key(|node| std::cmp::Reverse((node.result.outcome, unsent_series(node))));
+
+        let node_count = nodes.len();
+        let unsent: usize = nodes.iter().map(unsent_series).sum();
 
         let is_any_sent = nodes.iter().any(|node| node.result.outcome <= Outcome::Partial);
         let mut nodes = nodes.into_iter();
@@ -62,9 +83,22 @@ impl Sent {
             worst.result.outcome = Outcome::Partial;
         }
 
+        if node_count > 1 && self.series > 0 && worst.result.outcome <= Outcome::Partial {
+            let [sent, all] =
+                [self.series.saturating_sub(unsent), self.series].map(|count| number(count as u64));
+            let amount = if unsent == 0 { all } else { format!("{sent} of {all}") };
+
+            let link = if worst.result.outcome == Outcome::Sent { ", including" } else { ";" };
+            worst.result.text = format!("{amount} series on {node_count} nodes{link} {}", worst.result.text);
+        }
+
         worst.others.extend(nodes.map(|node| node.result));
         Some(worst)
     }
+}
+
+fn unsent_series(node: &Diagnosis) -> usize {
+    node.metrics.iter().filter(|fate| fate.result.outcome != Outcome::Sent).map(|fate| fate.series).sum()
 }
 
 /// A search of this node's writers.
@@ -87,7 +121,8 @@ impl WriterSearch<'_> {
         let snapshots: Vec<(&str, SentSnapshot)> =
             writers.iter().map(|(id, writer)| (id.as_str(), writer.snapshot())).collect();
 
-        let mut sent = Sent::default();
+        let mut sent =
+            Sent { dropping: drops::dropping_components(self.api, self.components), ..Sent::default() };
         self.add_opaque_components(&mut sent.gaps);
 
         let mut selected = BTreeMap::new();
@@ -100,9 +135,8 @@ impl WriterSearch<'_> {
 
         let observed = snapshots.iter().filter_map(|(_, snapshot)| snapshot.pushes_observed).min();
         if observed.is_some_and(|time| time < MIN_OBSERVATION) {
-            let text = "the observation of pushed metrics began too recently to include every application";
-            let remedy = format!("Repeat the command in {} s.", MIN_OBSERVATION.as_secs());
-            sent.gaps.add(Step::new(Stage::Forwarding, Outcome::Unconfirmed, text).with_remedy(remedy));
+            sent.is_recording_recent = true;
+            sent.gaps.add(recent_recording());
         }
 
         if !selected.is_empty() {
@@ -138,11 +172,16 @@ impl WriterSearch<'_> {
             let resources = is_pushed.then(|| Resources::read(&input.layout, self.subject));
             let mut anonymous = None;
             for series in series::of_metric(&input.layout, metric) {
-                let is_of_resource =
-                    resources.as_ref().is_some_and(|known| known.of_subject.contains(&resource(series)));
-                if is_of_resource || self.subject.is_described_by(series) {
+                let info =
+                    resources.as_ref().and_then(|known| known.of_subject.get(&resource(series)).copied());
+                if info.is_some() || self.subject.is_described_by(series) {
                     count += 1;
                     sent.is_pushed |= is_pushed;
+                    sent.add_pods(series);
+                    if let Some(info) = info {
+                        sent.add_pods(info);
+                    }
+
                     if selected.len() < MAX_SERIES || selected.contains_key(&series.stable_hash()) {
                         selected.entry(series.stable_hash()).or_insert((series, Vec::new())).1.push(writer);
                     }
@@ -170,7 +209,7 @@ impl WriterSearch<'_> {
         builder.rejections = rejections;
         let (mut pipeline, writers) = builder.build_writers();
 
-        let mut tally = Tally::default();
+        let mut tally = Tally::of_writers(sent.is_pushed);
         for (series, ids) in selected.values() {
             let entries: Vec<OperationId> = ids.iter().filter_map(|id| writers.get(*id).copied()).collect();
             let arrivals = pipeline.follow(&entries, *series);
@@ -216,6 +255,14 @@ impl WriterSearch<'_> {
     }
 }
 
+/// Reports that an application may not have pushed since the recording began.
+pub(super) fn recent_recording() -> Step {
+    let text = "the observation of pushed metrics began too recently to include every application";
+    let remedy = format!("Repeat the command in {} s.", MIN_OBSERVATION.as_secs());
+
+    Step::new(Stage::Forwarding, Outcome::Unconfirmed, text).with_remedy(remedy)
+}
+
 /// Reports that a node has not searched all of its series.
 pub(super) fn time_limit(api: &Api) -> Step {
     Step::new(
@@ -243,7 +290,8 @@ fn resource(series: SeriesRef<'_>) -> Resource<'_> {
 /// The OTLP resources. By default, only `target_info` has their attributes, such as the name of the pod.
 #[derive(Default)]
 struct Resources<'a> {
-    of_subject: HashSet<Resource<'a>>,
+    /// The `target_info` of each resource of the subject.
+    of_subject: HashMap<Resource<'a>, SeriesRef<'a>>,
     with_pod: HashSet<Resource<'a>>,
 }
 
@@ -253,7 +301,7 @@ impl<'a> Resources<'a> {
 
         for info in series::of_metric(pushed, "target_info") {
             if subject.is_described_by(info) {
-                resources.of_subject.insert(resource(info));
+                resources.of_subject.insert(resource(info), info);
             } else if series::names_pod(info) {
                 resources.with_pod.insert(resource(info));
             }
@@ -279,5 +327,15 @@ mod tests {
 
         assert_eq!(diagnosis.result.to_string(), "Partly sent: fails.");
         assert_eq!(diagnosis.others.len(), 1);
+    }
+
+    #[test]
+    fn first_line_counts_the_series_of_all_nodes() {
+        let node = Diagnosis::ending_at(Vec::new(), Step::passed(Stage::Receiver, "5 series on n1"));
+        let mut sent = Sent { diagnoses: vec![node.clone(), node], series: 15, ..Sent::default() };
+
+        let result = sent.take_diagnosis().unwrap().result;
+
+        assert_eq!(result.to_string(), "Sent: 15 series on 2 nodes, including 5 series on n1.");
     }
 }

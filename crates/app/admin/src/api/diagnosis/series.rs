@@ -24,7 +24,12 @@ pub(super) fn is_of_metric(metric: &str, name: &str) -> bool {
 
 /// Whether any label identifies the pod of a series.
 pub(super) fn names_pod(series: SeriesRef<'_>) -> bool {
-    POD_LABELS.iter().any(|(_, pod)| series.get(pod).is_some())
+    pod_names(series).next().is_some()
+}
+
+/// Iterates over the values of the labels that can name the pod of a series.
+pub(super) fn pod_names(series: SeriesRef<'_>) -> impl Iterator<Item = &str> {
+    POD_LABELS.into_iter().filter_map(move |(_, pod)| series.get(pod))
 }
 
 /// Iterates over the series of `metric`. Most chunks are skipped after a look at their strings.
@@ -65,8 +70,9 @@ impl Subject<'_> {
                 })
             }),
             TargetQuery::Workload(workload) => {
-                pods.any(|(namespace, pod)| workload.has_pod(namespace, pod))
-                    || workload.is_named_by(get("exported_namespace").or_else(|| get("namespace")), get)
+                pods.any(|(namespace, pod)| {
+                    workload.has_pod(namespace, pod) && !self.foreign_pods.contains(pod)
+                }) || workload.is_named_by(get("exported_namespace").or_else(|| get("namespace")), get)
             }
             TargetQuery::Name(name) => {
                 let is_service = get("service").is_some_and(|service| {

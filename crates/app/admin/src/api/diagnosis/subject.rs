@@ -11,11 +11,12 @@ use model::{LabelsBuilder, LabelsList, LazyLabels};
 
 use super::query::{ADDRESS, NAMESPACE, Name, ObjectKind, POD, SERVICE, TargetQuery, first_of, host};
 use super::suggestions::Suggestions;
+use super::workload::Workload;
 
 /// The number of namespaces that are listed for an ambiguous name.
 pub(super) const MAX_NAMESPACES: usize = 10;
 /// The number of pods of a Service or a selector that are searched by name.
-const MAX_PODS: usize = 1_000;
+pub(super) const MAX_PODS: usize = 1_000;
 /// The number of matching label sets that are examined in one list.
 pub(super) const MAX_MEMBERS: usize = 64;
 
@@ -71,6 +72,8 @@ pub(super) struct Subject<'a> {
     pub listed_pods: BTreeMap<String, BTreeSet<String>>,
     /// The first pods that match a selector, as `namespace/name`. The search removes those with a target.
     pub unscraped_pods: BTreeSet<String>,
+    /// The pods that are named like those of a workload, but have another controller.
+    pub foreign_pods: BTreeSet<String>,
     pub suggestions: Suggestions<'a>,
 }
 
@@ -85,6 +88,7 @@ impl<'a> Subject<'a> {
             node: None,
             listed_pods: BTreeMap::new(),
             unscraped_pods: BTreeSet::new(),
+            foreign_pods: BTreeSet::new(),
             suggestions: Suggestions::new(query.name().map_or("", |name| name.object.as_str())),
         };
         let Some(name) = query.name() else { return subject };
@@ -98,14 +102,18 @@ impl<'a> Subject<'a> {
         subject
     }
 
-    /// Resolves a query for matching series. They lack most labels of their pod, so a selector on those needs
-    /// the names of the pods.
+    /// Resolves a query for matching series. They lack most labels of their pod, so a selector on those and a
+    /// workload need the names of the pods.
     pub fn for_series(query: &'a TargetQuery, text: &str) -> Self {
         let mut subject = Self::resolve(query, text);
 
-        if let TargetQuery::Selector(selector) = query
-            && selector.matchers().any(|(label, ..)| label != "namespace" && label != "pod")
-        {
+        let needs_pods = match query {
+            TargetQuery::Selector(selector) => {
+                selector.matchers().any(|(label, ..)| label != "namespace" && label != "pod")
+            }
+            _ => matches!(query, TargetQuery::Workload(_)),
+        };
+        if needs_pods {
             subject.list_pods();
         }
         subject
@@ -125,7 +133,9 @@ impl<'a> Subject<'a> {
             self.listed_pods.entry(pod.to_owned()).or_default().insert(namespace.to_owned());
         }
 
-        if matches!(self.query, TargetQuery::Workload(_)) {
+        if let TargetQuery::Workload(workload) = self.query {
+            self.foreign_pods = foreign_pods(workload);
+
             let namespaces: BTreeSet<&String> = self.listed_pods.values().flatten().collect();
             self.namespaces = namespaces.into_iter().take(MAX_NAMESPACES).cloned().collect();
         }
@@ -280,6 +290,22 @@ fn selected_pods(query: &TargetQuery) -> BTreeSet<String> {
         selected.extend(names.take(MAX_PODS - selected.len()));
     }
     selected
+}
+
+fn foreign_pods(workload: &Workload) -> BTreeSet<String> {
+    let mut foreign = BTreeSet::new();
+
+    for pods in Watches::shared().snapshots::<Pod>() {
+        for pod in pods.values() {
+            let meta = pod.meta();
+            let is_named = workload.has_pod(Some(meta.namespace()), meta.name());
+
+            if is_named && LabelSource::count(&*pod) > 0 && !workload.matches(&pod.derive(0)) {
+                foreign.insert(meta.name().to_owned());
+            }
+        }
+    }
+    foreign
 }
 
 fn get<O: Object>(namespace: &str, name: &str) -> Option<Arc<O>> {

@@ -1,10 +1,12 @@
 //! Collects from every node what it scrapes and sends for a subject. Only the owner of a target knows its
 //! health and its series, so each node searches its own and returns the first few of each kind.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use model::Layout;
+use prometheus_components::remote_write::sent::Endpoints;
 use scrape::{Health, Target, TargetStatus};
 use serde::{Deserialize, Serialize};
 
@@ -83,7 +85,7 @@ pub(super) struct Survey {
     down: BTreeMap<String, Sample>,
     /// The keys of `down` that concern the question.
     jobs: BTreeSet<String>,
-    /// The subject's targets whose last scrape has dropped samples.
+    /// The subject's targets whose last scrape has dropped samples, or whose metric no writer sends.
     pub limited: Sample,
     /// Its other targets that have the metric.
     pub exposing: Sample,
@@ -162,7 +164,9 @@ pub(super) async fn local(api: Api, question: Question) -> Result<Survey, String
 
     let query = TargetQuery::parse(&question.target)?;
     let subject = Subject::for_series(&query, &question.target);
+    let is_job = query.names_job(&components);
     let mut scan = TargetScan {
+        writer_input: (!is_job && !question.metric.is_empty()).then(|| WriterInput::read(&api)),
         api: &api,
         subject: &subject,
         metric: &question.metric,
@@ -174,7 +178,7 @@ pub(super) async fn local(api: Api, question: Question) -> Result<Survey, String
     scan.run();
 
     let TargetScan { mut survey, own_targets, is_cut_short, .. } = scan;
-    if !query.names_job(&components) {
+    if !is_job {
         let search = WriterSearch {
             api: &api,
             components: &components,
@@ -191,11 +195,47 @@ pub(super) async fn local(api: Api, question: Question) -> Result<Survey, String
     Ok(survey)
 }
 
+/// Some series, and the endpoints of the writer that receives them.
+type WrittenLayout = (Arc<Layout>, Arc<Endpoints>);
+
+/// The scraped series that the writers receive, by [`model::Slot::target`].
+struct WriterInput(HashMap<u64, Vec<WrittenLayout>>);
+
+impl WriterInput {
+    fn read(api: &Api) -> Self {
+        let mut targets = Self(HashMap::new());
+
+        for writer in api.cardinality.writers.writers().values() {
+            let snapshot = writer.snapshot();
+            for input in snapshot.layouts {
+                if let Some(slot) = input.slot {
+                    targets
+                        .0
+                        .entry(slot.target)
+                        .or_default()
+                        .push((input.layout, snapshot.endpoints.clone()));
+                }
+            }
+        }
+        targets
+    }
+
+    /// Whether a target's first series of the metric passes the rules of an endpoint.
+    fn sends(&self, target: &Target, metric: &str) -> bool {
+        self.0.get(&target.slot_target()).into_iter().flatten().any(|(layout, endpoints)| {
+            let first = series::of_metric(layout, metric).next();
+            first.is_some_and(|series| endpoints.relabel(series).next().is_some())
+        })
+    }
+}
+
 /// A pass over the targets that this node scrapes.
 struct TargetScan<'a> {
     api: &'a Api,
     subject: &'a Subject<'a>,
     metric: &'a str,
+    /// `None` unless a metric is followed to the writers.
+    writer_input: Option<WriterInput>,
     /// After it, only the health of targets is read.
     deadline: Instant,
     is_cut_short: bool,
@@ -253,9 +293,14 @@ impl TargetScan<'_> {
     fn add_own(&mut self, pool: &str, target: &Target, status: &TargetStatus, has_metric: bool) {
         self.own_targets.insert(target.slot_target());
 
+        // Only a few targets are followed, and these must include one whose metric a rule drops.
+        let input =
+            self.writer_input.as_ref().filter(|_| has_metric && self.survey.limited.total < MAX_TARGETS);
+        let is_dropped = input.is_some_and(|input| !input.sends(target, self.metric));
+
         let sample = if status.health == Health::Down {
             self.survey.down.entry(String::new()).or_default()
-        } else if !status.warning.is_empty() {
+        } else if is_dropped || !status.warning.is_empty() {
             &mut self.survey.limited
         } else if has_metric {
             &mut self.survey.exposing

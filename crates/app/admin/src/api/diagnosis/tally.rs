@@ -23,9 +23,20 @@ pub(super) struct Tally {
     visited: BTreeSet<StepId>,
     /// A series that is queued, if possible under its own name.
     example: Option<TracedSeries>,
+    is_pushed: bool,
 }
 
 impl Tally {
+    /// Creates a tally for the input of the writers. `is_pushed` specifies whether that includes pushes.
+    pub fn of_writers(is_pushed: bool) -> Self {
+        Self { is_pushed, ..Self::default() }
+    }
+
+    /// Whether the collector generates the series, so that it exists for every target or resource.
+    fn is_generated(&self, name: &str) -> bool {
+        is_report_series(name) || (self.is_pushed && ["target_info", "otel_scope_info"].contains(&name))
+    }
+
     pub fn is_empty(&self) -> bool {
         self.metrics.is_empty()
     }
@@ -71,12 +82,12 @@ impl Tally {
 
     /// Returns the number of series at each end, the largest first.
     fn ends<'a>(&self, pipeline: &'a Pipeline) -> Vec<(&'a Step, u64)> {
-        // `up` must not hide that everything else is dropped.
-        let has_exposed = self.metrics.keys().any(|(name, _)| !is_report_series(name));
+        // `up` or `target_info` must not hide that everything else is dropped.
+        let has_exposed = self.metrics.keys().any(|(name, _)| !self.is_generated(name));
 
         let mut counts: BTreeMap<StepId, u64> = BTreeMap::new();
         for ((name, end), series) in &self.metrics {
-            if !has_exposed || !is_report_series(name) {
+            if !has_exposed || !self.is_generated(name) {
                 *counts.entry(*end).or_default() += *series as u64;
             }
         }
@@ -133,10 +144,13 @@ impl Tally {
         }
 
         let result = Step { text: format!("{summary}; {}", delivery.text), ..Step::clone(delivery) };
-        let branch = losses.next().filter(|_| !metric.is_empty());
-        let branch =
-            branch.map(|step| format!("On another path, {}.", step.description())).unwrap_or_default();
-        Some(result.with_remedy(format!("{} {branch}", query_hint(example)).trim()))
+        let loss = if metric.is_empty() {
+            let largest = ends.iter().find(|(end, _)| end.outcome == Outcome::NotSent);
+            largest.map(|(end, series)| format!("For {} series, {}.", number(*series), end.description()))
+        } else {
+            losses.next().map(|step| format!("On another path, {}.", step.description()))
+        };
+        Some(result.with_remedy(format!("{} {}", query_hint(example), loss.unwrap_or_default()).trim()))
     }
 
     /// Lists the names that rules see, if they differ from that of the metric, as for a histogram.

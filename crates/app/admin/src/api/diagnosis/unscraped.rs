@@ -6,6 +6,10 @@ use super::subject::Subject;
 /// The number of listed causes beside the likeliest one.
 pub(super) const MAX_OTHER_CAUSES: usize = 5;
 
+const ADD_JOB: &str = "Add a monitor or a prometheus.scrape for it.";
+const CHECK_PUSHES: &str =
+    "Check that the application pushes to this collector, or query the one that scrapes it.";
+
 /// How well a job fits a target that it drops. Earlier fields have priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct JobFit {
@@ -49,12 +53,22 @@ pub(super) struct Cause {
     pub step: Step,
 }
 
-/// Adds the pods that match a selector, but have no target.
-pub(super) fn report_pods(subject: &Subject<'_>, diagnosis: &mut Diagnosis) {
-    let Some(pod) = subject.unscraped_pods.first() else { return };
+/// Whether a result states only that nothing was found, without a rule or a component that is responsible.
+pub(super) fn names_no_cause(result: &Step) -> bool {
+    result.outcome == Outcome::NotFound
+        || [ADD_JOB, CHECK_PUSHES].iter().any(|remedy| result.remedy.contains(remedy))
+}
+
+/// Adds a pod that matches a selector but has no target, with the first of its sorted `causes`.
+pub(super) fn report_pod(pod: &str, causes: Vec<Cause>, diagnosis: &mut Diagnosis) {
     let text = format!("no job scrapes some of the matching pods, such as {pod}");
-    let step = Step::new(Stage::TargetRules, Outcome::Partial, text)
-        .with_remedy(format!("For the cause, run collector explain {pod}."));
+    let step = match causes.into_iter().find(|cause| cause.likelihood > Likelihood::Possible) {
+        Some(Cause { step, .. }) => {
+            Step { outcome: Outcome::Partial, text: format!("{text}: {}", step.text), ..step }
+        }
+        None => Step::new(Stage::TargetRules, Outcome::Partial, text)
+            .with_remedy(format!("For the cause, run collector explain {pod}.")),
+    };
 
     let other = if diagnosis.result.outcome == Outcome::Sent {
         std::mem::replace(&mut diagnosis.result, step)
@@ -65,10 +79,12 @@ pub(super) fn report_pods(subject: &Subject<'_>, diagnosis: &mut Diagnosis) {
 }
 
 /// Chooses among the sorted `causes`, and the diagnosis of a target that is `scraped` but lacks the metric.
+/// `has_jobs` specifies whether the node scrapes anything.
 pub(super) fn conclude(
     subject: Subject<'_>,
     scraped: Option<Diagnosis>,
     mut causes: Vec<Cause>,
+    has_jobs: bool,
 ) -> Diagnosis {
     // Most installations have a restricted or empty discovery, so a remote cause is only listed.
     let threshold = if scraped.is_some() { Likelihood::Likely } else { Likelihood::Possible };
@@ -85,7 +101,7 @@ pub(super) fn conclude(
         (None, Some(scraped)) => scraped,
         (cause, scraped) => Diagnosis {
             others: Vec::from_iter(scraped.map(|scraped| scraped.result)),
-            ..unscraped(subject, cause.map(|cause| cause.step))
+            ..unscraped(subject, cause.map(|cause| cause.step), has_jobs)
         },
     };
 
@@ -93,16 +109,19 @@ pub(super) fn conclude(
     diagnosis
 }
 
-fn unscraped(subject: Subject<'_>, cause: Option<Step>) -> Diagnosis {
+fn unscraped(subject: Subject<'_>, cause: Option<Step>, has_jobs: bool) -> Diagnosis {
     let Subject { title, objects, suggestions, .. } = subject;
     let general = if objects.is_empty() {
         Step::new(Stage::Discovery, Outcome::NotFound, format!("nothing that is discovered matches {title}"))
             .with_remedy(
                 "Name a pod, a Service, a workload such as deploy/cart, a namespace, an address, a job or a metric.",
             )
+    } else if has_jobs {
+        Step::failed(Stage::Monitor, format!("no job or monitor selects {title}")).with_remedy(ADD_JOB)
     } else {
-        Step::failed(Stage::Monitor, format!("no job or monitor selects {title}"))
-            .with_remedy("Add a monitor or a prometheus.scrape for it.")
+        let text =
+            format!("this collector has no scrape job, and no matching push of {title} reaches a writer");
+        Step::failed(Stage::Discovery, text).with_remedy(CHECK_PUSHES)
     };
 
     let result = match cause {

@@ -87,13 +87,12 @@ impl Workload {
     /// Whether a target belongs to one of its pods.
     pub fn matches(&self, labels: &LabelsBuilder) -> bool {
         let namespace = first_of(labels, &NAMESPACE);
-        let Some(controller) = labels.get("__meta_kubernetes_pod_controller_name") else {
-            return first_of(labels, &POD).is_some_and(|pod| self.has_pod(namespace, pod));
-        };
+        let has_name = first_of(labels, &POD).is_some_and(|pod| self.has_pod(namespace, pod));
+        let Some(controller) = labels.get("__meta_kubernetes_pod_controller_name") else { return has_name };
 
         self.path.may_be_in(namespace)
             && labels.get("__meta_kubernetes_pod_controller_kind") == Some(self.kind.controller())
-            && self.has_controller(controller)
+            && (has_name || self.has_controller(controller))
     }
 
     /// Whether the name of a pod is derived from that of the workload. Series do not name the controller.
@@ -175,6 +174,17 @@ mod tests {
 
         assert!(Workload::parse("ds/cart-agent").unwrap().matches(&labels));
         assert!(!Workload::parse("deploy/cart").unwrap().matches(&labels));
+    }
+
+    #[test]
+    fn target_matches_like_its_series_if_the_controller_has_an_unusual_name() {
+        let labels = LabelsBuilder::from_iter([
+            (POD[0], "cart-5d8f7-x2x4z"),
+            ("__meta_kubernetes_pod_controller_kind", "ReplicaSet"),
+            ("__meta_kubernetes_pod_controller_name", "cart"),
+        ]);
+
+        assert!(Workload::parse("deploy/cart").unwrap().matches(&labels));
     }
 
     #[test]

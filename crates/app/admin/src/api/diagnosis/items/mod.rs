@@ -1,6 +1,7 @@
 //! Diagnoses logs and traces. Every node observes its pipeline for a few seconds, and the node that has the
 //! request follows the observations (`docs/development/adr/0113-explain-observes-on-demand.md`).
 
+pub(super) mod drops;
 mod observation;
 mod path;
 mod selection;
@@ -77,6 +78,7 @@ pub(super) struct Finding {
 /// Registers the handler for peer requests.
 pub(super) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     peer_query::serve(api, cluster, REQUEST_KIND, observation::local);
+    peer_query::serve(api, cluster, drops::REQUEST_KIND, drops::local);
 }
 
 /// Follows the logs or the spans of `target` on all nodes.
@@ -157,8 +159,10 @@ fn absence(nodes: &Observations, signal: ItemSignal, title: &str, exists: bool) 
         }
     }
 
-    // Only a rule is known to concern the subject.
-    let rule = causes.iter().position(|cause| cause.stage == Stage::TargetRules);
+    // Only a pattern without files and a rule are known to concern the subject. The former has selected it.
+    let pattern =
+        causes.iter().position(|cause| (cause.stage, cause.outcome) == (Stage::Source, Outcome::NotSent));
+    let known = pattern.or_else(|| causes.iter().position(|cause| cause.stage == Stage::TargetRules));
     let receiver = nodes.values().find_map(|node| node.receiver.as_ref()).filter(|_| !is_path(title));
     let silence = receiver.map(|receiver| {
         let text = format!("no {items} of {title} arrived in {seconds} s, for example at {receiver}");
@@ -167,7 +171,7 @@ fn absence(nodes: &Observations, signal: ItemSignal, title: &str, exists: bool) 
         )
     });
 
-    let result = match (rule, silence) {
+    let result = match (known, silence) {
         (Some(index), silence) => {
             let mut diagnosis = Diagnosis::ending_at(Vec::new(), causes.remove(index));
             let mut gaps = Gaps::default();

@@ -147,7 +147,7 @@ pub(super) async fn local(api: Api, request: Request) -> Result<Observation, Str
     state.complete(&components, &mut observation);
 
     if observation.sources.is_empty() && !observation.hops.values().any(Hop::is_seen) {
-        observation.causes = sources::causes(&api, &components, &observation, &target, signal);
+        observation.causes = sources::causes(&api, &components, &observation, &selection, &target, signal);
     }
     Ok(observation)
 }

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use component::LabelMatcher;
+use model::LabelsBuilder;
 
-use crate::api::diagnosis::query::{Name, ObjectKind, TargetQuery};
+use crate::api::diagnosis::query::{NAMESPACE, Name, ObjectKind, POD, TargetQuery, first_of};
 use crate::api::diagnosis::subject::Subject;
 use crate::api::log_sources::LogSource;
 use crate::api::selector;
@@ -81,6 +82,8 @@ pub(super) enum Selection {
         query: TargetQuery,
         /// The namespaces of the subject's pods, by the name of the pod.
         pods: BTreeMap<String, BTreeSet<String>>,
+        /// See [`Subject::foreign_pods`].
+        foreign_pods: BTreeSet<String>,
     },
 }
 
@@ -91,11 +94,12 @@ impl Selection {
         }
 
         let query = TargetQuery::parse(target)?;
-        let Subject { listed_pods: mut pods, pods: names, objects, .. } = Subject::for_series(&query, target);
+        let Subject { listed_pods: mut pods, pods: names, objects, foreign_pods, .. } =
+            Subject::for_series(&query, target);
         if let Some(object) = objects.first() {
             pods.extend(names.into_iter().map(|name| (name, BTreeSet::from([object.namespace.clone()]))));
         }
-        Ok(Self::Query { query, pods })
+        Ok(Self::Query { query, pods, foreign_pods })
     }
 
     pub fn has_source(&self, source: &LogSource) -> bool {
@@ -108,14 +112,23 @@ impl Selection {
         }
         self.matches(&labels)
     }
+
+    /// Whether a target of `local.file_match` belongs to the subject.
+    pub fn has_path_target(&self, target: &LabelsBuilder) -> bool {
+        let mut labels = Vec::from_iter(target.iter());
+        labels.extend(target.get("__path__").map(|path| ("filename", path)));
+        labels.extend(first_of(target, &NAMESPACE).map(|namespace| ("namespace", namespace)));
+        labels.extend(first_of(target, &POD).map(|pod| ("pod", pod)));
+        self.matches(&labels)
+    }
 }
 
 impl LabelMatcher for Selection {
     fn matches(&self, labels: &[(&str, &str)]) -> bool {
         let origin = Origin::read(labels);
-        let (query, pods) = match self {
+        let (query, pods, foreign_pods) = match self {
             Self::File(path) => return origin.file == Some(path.as_str()),
-            Self::Query { query, pods } => (query, pods),
+            Self::Query { query, pods, foreign_pods } => (query, pods, foreign_pods),
         };
 
         let namespaces = origin.pod.and_then(|pod| pods.get(pod));
@@ -125,9 +138,9 @@ impl LabelMatcher for Selection {
 
         match query {
             TargetQuery::Name(name) => is_named(&origin, name),
-            TargetQuery::Workload(workload) => {
-                origin.pod.is_some_and(|pod| workload.has_pod(origin.namespace, pod))
-            }
+            TargetQuery::Workload(workload) => origin
+                .pod
+                .is_some_and(|pod| workload.has_pod(origin.namespace, pod) && !foreign_pods.contains(pod)),
             TargetQuery::Selector(selector) => selector.matches(|label| match label {
                 "namespace" => origin.namespace,
                 "pod" => origin.pod,

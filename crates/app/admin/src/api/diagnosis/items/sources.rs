@@ -1,8 +1,11 @@
 //! Describes the files and containers of a subject that this node reads, or why it reads none.
 
-use component::HealthState;
+use std::collections::BTreeSet;
+
+use component::{HealthState, Target};
 use runtime::ComponentInfo;
 use serde::{Deserialize, Serialize};
+use syntax::FromValue as _;
 
 use super::ItemSignal;
 use super::observation::Observation;
@@ -14,12 +17,14 @@ use crate::api::diagnosis::subject::Subject;
 use crate::api::diagnosis::unscraped::MAX_OTHER_CAUSES;
 use crate::api::log_sources::{self, LogSource, LogSourceFilter, LogSourceState};
 use crate::ui::number;
-use crate::{Api, advice};
+use crate::{Api, advice, topology};
 
 /// The number of sources in a response, for each state and component. The worst ones come first.
 const MAX_SOURCES: usize = 5;
 /// A file has a backlog if more than this is unread. A busy file always has a little.
 const MAX_UNREAD_BYTES: u64 = 1 << 20;
+/// The number of patterns in a message. A pod has one for each container.
+const MAX_PATTERNS: usize = 3;
 
 /// A log source of the subject.
 #[derive(Deserialize, Serialize)]
@@ -89,11 +94,12 @@ fn describe(source: &LogSource, is_active: bool) -> Step {
     }
 }
 
-/// Returns the rules that drop the subject's log targets, and the sources that fail.
+/// Returns the patterns that match no file, the rules that drop the subject's log targets, and the sources that fail.
 pub(super) fn causes(
     api: &Api,
     components: &[ComponentInfo],
     observation: &Observation,
+    selection: &Selection,
     target: &str,
     signal: ItemSignal,
 ) -> Vec<Step> {
@@ -109,6 +115,9 @@ pub(super) fn causes(
         let finds_files = signal == ItemSignal::Logs && name == "local.file_match";
         let is_source = finds_files || (!has_receiver && observation.hops.contains_key(id));
 
+        if finds_files && let Some(step) = unmatched_patterns(api, id, selection) {
+            causes.insert(0, step.at(location));
+        }
         if is_source && (health.state >= HealthState::Unhealthy || health.is_degraded) {
             let text = format!("{id} on {} reports: {}", api.name, health.message);
             let remedy = advice::for_error(health.error_kind, &health.message).unwrap_or_default();
@@ -119,4 +128,27 @@ pub(super) fn causes(
 
     causes.truncate(MAX_OTHER_CAUSES);
     causes
+}
+
+/// Reports a `local.file_match` that has patterns for the subject, but finds no file for any of them.
+fn unmatched_patterns(api: &Api, id: &str, selection: &Selection) -> Option<Step> {
+    let files = discovery::exported_targets(api, id)?;
+    if files.members().any(|file| selection.has_path_target(&file.to_builder())) {
+        return None;
+    }
+
+    let arguments = api.controller.arguments(id)?.to_body();
+    let mut targets = Vec::<Target>::from_value(topology::attribute(&arguments, "path_targets")?).ok()?;
+    targets.retain(|target| selection.has_path_target(&target.0.to_builder()));
+
+    let patterns: BTreeSet<&str> = targets.iter().filter_map(|target| target.0.get("__path__")).collect();
+    if patterns.is_empty() {
+        return None;
+    }
+
+    let patterns = Vec::from_iter(patterns.into_iter().take(MAX_PATTERNS)).join(" or ");
+    let text = format!("{id} on {} finds no file that matches {patterns}", api.name);
+    Some(Step::failed(Stage::Source, text).with_remedy(
+        "Check that the directory is mounted and readable, and that no argument excludes the file.",
+    ))
 }

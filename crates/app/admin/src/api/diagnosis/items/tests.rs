@@ -110,6 +110,14 @@ fn silent_application_is_unconfirmed_if_it_could_push() {
 }
 
 #[test]
+fn pattern_without_files_precedes_the_rule_of_another_pipeline() {
+    let causes = vec![Step::failed(Stage::TargetRules, "a rule"), Step::failed(Stage::Source, "no file")];
+    let nodes = cluster(vec![Observation { causes, ..Observation::default() }]);
+
+    assert_eq!(absence(&nodes, ItemSignal::Logs, "cart-0", true).result.to_string(), "Not sent: no file.");
+}
+
+#[test]
 fn items_are_selected_by_their_origin_and_not_by_other_attributes() {
     let file = "/var/log/pods/shop_cart-0_1234/app/0.log";
     let labels = [("filename", file), ("service.name", "cart"), ("job", "pods"), ("user", "alice")];
