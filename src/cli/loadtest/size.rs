@@ -127,7 +127,7 @@ impl Size {
             Ok(options) => options,
             Err(error) => return Ok(usage_error(&format!("{error:#}"))),
         };
-        if cfg!(debug_assertions) && self.binary.is_none() {
+        if options.is_unoptimized {
             eprintln!("Warning: this build is unoptimized, so its CPU time is far too high; use --binary");
         }
 
@@ -198,6 +198,7 @@ impl Size {
             share,
             length: self.length,
             outage: self.outage,
+            is_unoptimized: cfg!(debug_assertions) && self.binary.is_none(),
         })
     }
 }

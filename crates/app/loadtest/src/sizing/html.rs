@@ -27,6 +27,11 @@ impl SizingReport {
              <title>{title}</title><style>{STYLE}</style>\n<main class=\"sizing\"><h1>{title}</h1>\n"
         );
 
+        if self.is_unoptimized {
+            let warning = "The measured build is unoptimized, so its CPU time is far too high.";
+            page += &list("caveats", &[warning.to_owned()]);
+        }
+
         page += &section(&format!("Deploy for {}", self.scraped()), &self.plan_html());
         page += &section("Warnings", &list("caveats", &self.warnings));
         page += &section("At the receiver", &table(&self.job_rows(), 2));

@@ -46,6 +46,8 @@ pub struct SizingOptions {
     pub length: Duration,
     /// The receiver outage that the volumes must cover.
     pub outage: Duration,
+    /// Whether the nodes' binary is a debug build.
+    pub is_unoptimized: bool,
 }
 
 /// The reason why there is no sizing.
@@ -91,11 +93,16 @@ pub enum SizingError {
 /// # Errors
 /// Fails if nothing is scraped or delivered, or if the machine cannot keep up.
 pub async fn run(options: &SizingOptions) -> Result<SizingReport, SizingError> {
-    eprintln!("Simulating {} of {}", report::percent(options.share), options.fleet);
+    eprintln!("Checking which targets the configuration selects");
 
     let preflight = preflight::run(options).await?;
     for warning in &preflight.warnings {
         eprintln!("Warning: {warning}");
+    }
+
+    match preflight.static_targets {
+        Some(targets) => eprintln!("Simulating {}", report::count(targets as f64, "static target")),
+        None => eprintln!("Simulating {} of {}", report::percent(options.share), options.fleet),
     }
 
     let results = experiment::run(options, preflight.longest_interval).await?;

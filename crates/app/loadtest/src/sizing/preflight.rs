@@ -19,6 +19,8 @@ const MAX_TARGETS: f64 = 500.0;
 
 pub(super) struct Preflight {
     pub(super) longest_interval: Duration,
+    /// The number of targets, if the configuration does not discover the fleet.
+    pub(super) static_targets: Option<usize>,
     /// The parts of the configuration or the fleet that the sizing does not cover.
     pub(super) warnings: Vec<String>,
 }
@@ -53,7 +55,9 @@ pub(super) async fn run(options: &SizingOptions) -> Result<Preflight, SizingErro
 
     let intervals =
         targets.active_targets.iter().filter_map(|target| parse_duration(&target.scrape_interval).ok());
-    Ok(Preflight { longest_interval: intervals.max().unwrap_or(options.config.shortest_interval), warnings })
+    let longest_interval = intervals.max().unwrap_or(options.config.shortest_interval);
+    let static_targets = (!trial.server.provides_discovery()).then_some(targets.active_targets.len());
+    Ok(Preflight { longest_interval, static_targets, warnings })
 }
 
 async fn wait_for_discovery(node: &Node) -> Result<TargetList, SizingError> {

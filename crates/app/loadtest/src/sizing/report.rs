@@ -30,6 +30,8 @@ pub struct SizingReport {
     pub(super) config: String,
     /// The day of the run, in UTC.
     pub(super) date: String,
+    #[serde(skip)]
+    pub(super) is_unoptimized: bool,
     fleet: String,
     sample: f64,
     predicted: bool,
@@ -73,6 +75,7 @@ impl SizingReport {
         Self {
             config: options.config_name.clone(),
             date: jiff::Timestamp::now().strftime("%Y-%m-%d").to_string(),
+            is_unoptimized: options.is_unoptimized,
             fleet,
             sample,
             predicted: sample < 1.0,
@@ -112,12 +115,13 @@ impl SizingReport {
         let fleet = &self.fleet;
 
         if self.static_targets {
-            "The configuration lists these targets itself, and the run scraped all of them.".to_owned()
+            "The configuration lists these targets itself. The run simulated them and did not contact them."
+                .to_owned()
         } else if self.predicted {
             let sample = percent(self.sample);
             format!("The configuration selects these from {fleet}, as predicted from a run with {sample}.")
         } else {
-            format!("The configuration selects these from {fleet}, and the run scraped all of them.")
+            format!("The configuration selects these from {fleet}, and the run simulated all of them.")
         }
     }
 
@@ -244,7 +248,7 @@ fn single_line(text: &str) -> String {
     text.replace(|character: char| character.is_whitespace() || character.is_control(), " ")
 }
 
-fn count(number: f64, noun: &str) -> String {
+pub(super) fn count(number: f64, noun: &str) -> String {
     format!("{number:.0} {noun}{}", if number.round() == 1.0 { "" } else { "s" })
 }
 

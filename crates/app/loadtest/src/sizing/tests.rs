@@ -29,6 +29,7 @@ fn sizing(is_static: bool) -> SizingReport {
         share: 0.5,
         length: Duration::from_secs(120),
         outage: Duration::from_secs(7200),
+        is_unoptimized: true,
     };
 
     let usage = Usage { memory_bytes: 22.0 * MIB, cores: 0.01 };
@@ -83,5 +84,6 @@ fn page_names_its_configuration_and_escapes_markup() {
 
     let page = report.html();
     assert!(page.contains(&format!("<h1>Sizing of &lt;shop&gt;.alloy on {}</h1>", report.date)), "{page}");
+    assert!(page.split("Deploy for").next().unwrap().contains("unoptimized"), "{page}");
     assert_eq!(["<table", "<script", "url(", "@import"].map(|text| page.matches(text).count()), [3, 0, 0, 0]);
 }
