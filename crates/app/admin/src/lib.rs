@@ -50,6 +50,7 @@ use listener::request_tracing;
 pub use listener::{AccessControl, Listener, bind, gate};
 pub use membership::Clustering;
 pub use reload::Reloader;
+pub use ui::is_display_control;
 
 /// The version of the collector, which all crates of the workspace share.
 const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -16,6 +16,17 @@ pub(crate) const DEAD_END: &str = "The data of a source ends at this component, 
 pub(crate) const DUPLICATE_SCRAPE: &str = "Add clustering { enabled = true } to the component. If the target \
      is local to each node, give it an instance label that names the node instead.";
 
+/// The advice for a scrape that exceeds a limit such as `sample_limit`.
+pub(crate) const SCRAPE_LIMIT: &str =
+    "Raise this limit in the component, or drop unneeded metrics at the target.";
+
+/// The advice for a file that the configuration names, but that is not read.
+pub(crate) const UNREAD_FILE: &str = "Check __path__, and that the file is mounted if the collector runs in a \
+     container. A file that appears later is read then.";
+
+/// The remedy that writers append to every status 401.
+const CREDENTIALS_HINT: &str = ": check the endpoint's credentials";
+
 /// The response of Mimir, Loki, Tempo and Pyroscope to a request without a tenant. Its status is 401.
 const MISSING_TENANT_RESPONSE: &str = "no org id";
 
@@ -31,6 +42,15 @@ pub(crate) fn for_error(kind: ErrorKind, message: &str) -> Option<&'static str> 
     for_kind(kind)
 }
 
+/// Removes a writer's general remedy from an error for which [`for_error`] has another one.
+pub(crate) fn without_conflicting_hint(error: &str) -> String {
+    if error.contains(MISSING_TENANT_RESPONSE) {
+        error.replace(CREDENTIALS_HINT, "")
+    } else {
+        error.to_owned()
+    }
+}
+
 /// Returns the advice for a scrape failure.
 pub(crate) const fn for_scrape(kind: FailureKind) -> Option<&'static str> {
     let advice = match kind {
@@ -42,9 +62,7 @@ pub(crate) const fn for_scrape(kind: FailureKind) -> Option<&'static str> {
             "The target responds too slowly. Raise scrape_timeout, or reduce the metrics that it exposes."
         }
         FailureKind::Yielded => MEMORY,
-        FailureKind::LimitExceeded => {
-            "Raise this limit in the component, or drop unneeded metrics at the target."
-        }
+        FailureKind::LimitExceeded => SCRAPE_LIMIT,
         FailureKind::Unparsable => {
             "The response is not in a metrics format. Check metrics_path and the port, or fix the quoted \
              line at the target."
@@ -121,6 +139,10 @@ mod tests {
 
         assert!(for_error(kind, "status 401: no org id").unwrap().contains("X-Scope-OrgID"));
         assert_eq!(for_error(kind, "status 401: invalid token"), for_kind(kind));
+        assert_eq!(
+            without_conflicting_hint("no org id (the lines are kept: check the endpoint's credentials)"),
+            "no org id (the lines are kept)"
+        );
     }
 
     #[test]

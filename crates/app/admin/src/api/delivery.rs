@@ -19,6 +19,8 @@ use crate::{Api, Flows, respond_on_data_runtime, success};
 
 /// The kind of the peer request.
 const REQUEST_KIND: &str = "delivery";
+/// Separates the signal from the address in the name of a load balancer's endpoint.
+const SIGNAL_SEPARATOR: &str = " to ";
 /// Endpoint metrics and the statistics that they map to. Metrics with the same statistic are summed.
 const METRIC_STATISTICS: [(&str, Statistic); 38] = [
     ("prometheus_remote_storage_samples_total", Statistic::Attempts),
@@ -115,7 +117,8 @@ pub(crate) struct EndpointStatus {
 impl EndpointStatus {
     /// The receiver's host and port. Some writers report them without a scheme, which a URL parser rejects.
     pub fn host(&self) -> &str {
-        let location = self.url.split_once("://").map_or(self.url.as_str(), |(_, location)| location);
+        let url = self.url.split_once(SIGNAL_SEPARATOR).map_or(self.url.as_str(), |(_, address)| address);
+        let location = url.split_once("://").map_or(url, |(_, location)| location);
         let authority = location.split(['/', '?']).find(|part| !part.is_empty()).unwrap_or(location);
 
         authority.rsplit_once('@').map_or(authority, |(_, host)| host)
@@ -186,7 +189,12 @@ pub(crate) fn local_endpoints(controller: &Controller, flows: &Flows) -> Vec<End
 /// Returns an endpoint's error, or the writer's health message if that is not about single endpoints.
 fn endpoint_message<'a>(name: &str, health: &'a Health) -> &'a str {
     let HealthCause::Endpoints(failures) = &health.cause else { return &health.message };
-    failures.iter().find(|failure| failure.name == name).map_or("", |failure| &failure.error)
+    failures.iter().find(|failure| is_same_endpoint(name, &failure.name)).map_or("", |failure| &failure.error)
+}
+
+/// Compares an endpoint's name with one in its writer's health, where `traces to ADDR` is `traces-ADDR`.
+pub(crate) fn is_same_endpoint(name: &str, name_in_health: &str) -> bool {
+    name == name_in_health || name.replacen(SIGNAL_SEPARATOR, "-", 1) == name_in_health
 }
 
 /// Returns the largest delivery lag of any endpoint, in seconds.
@@ -227,7 +235,7 @@ fn endpoints(families: &[MetricFamily]) -> Vec<EndpointStatus> {
             let kind = label(&["data_type"]);
             let name = label(&["remote_name", "endpoint"]);
             let name = match (name, &kind) {
-                (Some(name), Some(kind)) => Some(format!("{kind} to {name}")),
+                (Some(name), Some(kind)) => Some(format!("{kind}{SIGNAL_SEPARATOR}{name}")),
                 (name, kind) => name.or_else(|| kind.clone()),
             };
             let (Some(id), Some(name)) = (label(&["component_id"]), name) else { continue };
@@ -295,12 +303,12 @@ mod tests {
 
     #[test]
     fn extracts_each_endpoints_message() {
-        let failures = [("a", "refused; later"), ("b", "status 500")];
+        let failures = [("a", "refused; later"), ("traces-b:4317", "status 500")];
         let failures = failures.map(|(name, error)| component::EndpointFailure::new(name, error));
         let cause = HealthCause::Endpoints(failures.to_vec());
         let both = Health { cause, ..Health::now(HealthState::Unhealthy, "two endpoints fail") };
         assert_eq!(
-            ["a", "b", "c"].map(|name| endpoint_message(name, &both)),
+            ["a", "traces to b:4317", "c"].map(|name| endpoint_message(name, &both)),
             ["refused; later", "status 500", ""]
         );
         assert_eq!(endpoint_message("a", &Health::now(HealthState::Healthy, "delivering")), "delivering");

@@ -39,7 +39,7 @@ const TREND_STEPS: usize = 10;
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct Flow {
-    /// Emitted by source components.
+    /// Emitted by source components, or converted from another kind.
     pub came: u64,
     /// Accepted by destinations.
     pub sent: u64,
@@ -78,6 +78,8 @@ struct PipelineLink {
     has_receiver: bool,
     /// Whether it forwards the kinds of items that it receives, and no others.
     is_processor: bool,
+    /// Whether it may forward another kind than it receives, as `otelcol.receiver.loki` does.
+    is_converter: bool,
     /// The components that it forwards each kind of item to.
     receivers: Vec<(ItemKind, String)>,
     /// The items that it has recorded as dropped since it was built.
@@ -127,6 +129,7 @@ impl Flows {
             let link = PipelineLink {
                 has_receiver: component.has_receiver,
                 is_processor,
+                is_converter: !is_processor && component.name.starts_with("otelcol."),
                 receivers: Vec::new(),
                 dropped: controller.tap(&component.id).map(|tap| tap.dropped()).unwrap_or_default(),
             };
@@ -204,6 +207,8 @@ impl FlowHistory {
                 flow.came += count;
             } else if let Some(received) = received.remove(&(id, kind)) {
                 flow.left_out += received as i64 - count as i64;
+            } else if links.get(id).is_some_and(|link| link.is_converter) {
+                flow.came += count;
             }
         }
 
@@ -355,7 +360,13 @@ mod tests {
             let receivers = vec![("samples", to.to_owned())];
             (
                 from.to_owned(),
-                PipelineLink { has_receiver, is_processor: has_receiver, receivers, dropped: Vec::new() },
+                PipelineLink {
+                    has_receiver,
+                    is_processor: has_receiver,
+                    is_converter: false,
+                    receivers,
+                    dropped: Vec::new(),
+                },
             )
         };
         [("scrape", "relabel", false), ("relabel", "write", true)].map(link).into()
@@ -429,17 +440,20 @@ mod tests {
         let mut history = FlowHistory::default();
 
         for (step_number, total) in [(1, 10), (2, 25)] {
-            let link = |is_processor| PipelineLink {
+            let link = |is_processor: bool| PipelineLink {
                 has_receiver: true,
                 is_processor,
+                is_converter: !is_processor,
                 receivers: Vec::new(),
                 dropped: vec![("data points", total)],
             };
             let links: HashMap<String, PipelineLink> =
                 [("convert".to_owned(), link(false)), ("filter".to_owned(), link(true))].into();
-            history.record(step_number, &links, &[], &[]);
+            let sent = [("convert".to_owned(), vec![("samples", total * 2)])];
+            history.record(step_number, &links, &sent, &[]);
         }
 
+        assert_eq!(history.steps["samples"][&2].came, 30, "converted items are input of their new kind");
         assert_eq!(history.steps["data points"][&2].left_out, 15);
     }
 

@@ -2,11 +2,13 @@
 //! from the debug information of the components for each request.
 
 use std::cmp::{Ordering, Reverse};
+use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
+use component::HealthState;
 use futures_util::future::join_all;
 use runtime::ComponentInfo;
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,8 @@ const DEFAULT_LIMIT: usize = 100;
 /// The number of sources that paging can reach, which keeps a node's response at a few megabytes. Further
 /// sources require a filter.
 pub(crate) const MAX_LISTED: usize = 5_000;
+/// How long the list of problems waits for the files of a component, which is busy under backpressure.
+const NAMED_FILES_TIMEOUT: Duration = Duration::from_millis(250);
 /// The components that list their logs in `targets_info` blocks.
 const COMPONENTS: [&str; 8] = [
     "loki.source.cloudflare",
@@ -173,6 +177,8 @@ pub(crate) struct LogSourceListing {
     pub total: usize,
     /// The number of matches that have failed.
     pub failed: usize,
+    /// The number of matches whose file does not exist.
+    pub missing: usize,
     /// The unread bytes of all matches.
     pub unread_bytes: u64,
     /// The first matches.
@@ -185,6 +191,7 @@ impl LogSourceListing {
     fn add(&mut self, source: LogSource) {
         self.total += 1;
         self.failed += usize::from(source.state == LogSourceState::Failed);
+        self.missing += usize::from(source.state == LogSourceState::Missing);
         self.unread_bytes = self.unread_bytes.saturating_add(source.unread_bytes.unwrap_or_default());
         self.sources.push(source);
     }
@@ -192,6 +199,7 @@ impl LogSourceListing {
     fn merge(&mut self, other: Self) {
         self.total += other.total;
         self.failed += other.failed;
+        self.missing += other.missing;
         self.unread_bytes = self.unread_bytes.saturating_add(other.unread_bytes);
         self.sources.extend(other.sources);
         self.warnings.extend(other.warnings);
@@ -263,6 +271,44 @@ async fn of_component(api: &Api, id: String, filter: &LogSourceFilter) -> LogSou
     listing
 }
 
+/// Returns, for each healthy `loki.source.file`, the first file that its block names literally and that is
+/// missing or unreadable. Discovered files do not count, because they disappear with their pods.
+pub(crate) async fn unread_named_files(api: &Api) -> Vec<LogSource> {
+    let components = api.controller.components();
+
+    let mut requests = Vec::new();
+    for component in &components {
+        // A component with discovered targets may have thousands, which are expensive to list.
+        if component.name == "loki.source.file"
+            && component.health.state == HealthState::Healthy
+            && !components.iter().any(|other| other.data_flow_edges_to.contains(&component.id))
+        {
+            requests.push(unread_named_file(api, component.id.clone()));
+        }
+    }
+
+    let files = join_all(requests).await;
+    files.into_iter().flatten().collect()
+}
+
+async fn unread_named_file(api: &Api, id: String) -> Option<LogSource> {
+    let detail = tokio::time::timeout(NAMED_FILES_TIMEOUT, api.controller.component(&id)).await.ok()??;
+
+    for statement in &detail.debug_info {
+        if let Statement::Block { name, body, .. } = statement
+            && name == "targets_info"
+        {
+            let source = LogSource::from_block(&api.name, &id, body);
+            if matches!(source.state, LogSourceState::Failed | LogSourceState::Missing)
+                && detail.original.contains(&syntax::quoted(&source.name))
+            {
+                return Some(source);
+            }
+        }
+    }
+    None
+}
+
 /// Lists the sources of all nodes.
 pub(crate) async fn cluster_wide(api: &Api, filter: &LogSourceFilter) -> LogSourceListing {
     let body = json!(filter).to_string().into();
@@ -295,7 +341,7 @@ pub(crate) async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> R
 
     let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move {
-        let LogSourceListing { total, failed, unread_bytes, sources, warnings } =
+        let LogSourceListing { total, failed, unread_bytes, sources, warnings, .. } =
             cluster_wide(&api, &filter).await;
         let sources = sources.get(offset..).unwrap_or_default();
 

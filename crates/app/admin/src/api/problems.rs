@@ -18,7 +18,7 @@ use serde_json::json;
 use crate::api::delivery::{self, EndpointStatus};
 use crate::api::failure_causes::{self, FailureCause};
 use crate::api::overview::report::Severity;
-use crate::api::peer_query;
+use crate::api::{log_sources, peer_query};
 use crate::ui::number;
 use crate::{Api, advice, bad_request, respond_on_data_runtime, success};
 
@@ -92,6 +92,11 @@ impl Problem {
         self.state == Severity::Degraded && !loses_data
     }
 
+    /// Whether a receiver rejects data, which is then lost.
+    pub fn is_rejection(&self) -> bool {
+        [REJECTED, LARGE_SHARE_REJECTED].contains(&self.what.as_str())
+    }
+
     /// Identifies the problem across nodes.
     fn key(&self) -> (Option<String>, Option<String>) {
         (self.component.clone(), self.down.is_none().then(|| self.what.clone()))
@@ -150,10 +155,10 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
         let api = api.clone();
         async move {
             let data = api.data_runtime.clone();
+            let mut problems = unread_files(&api).await;
             let encode = move || {
-                serde_json::to_vec(&mergeable_problems(&api))
-                    .map(Bytes::from)
-                    .map_err(|error| error.to_string())
+                problems.extend(mergeable_problems(&api));
+                serde_json::to_vec(&problems).map(Bytes::from).map_err(|error| error.to_string())
             };
             data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
         }
@@ -170,7 +175,10 @@ pub(crate) async fn list(State(api): State<Api>, Query(query): Query<ProblemsQue
         let (problems, warnings) = if query.scope == "cluster" {
             cluster_wide(&api).await
         } else {
-            (local_problems_with_queues(&api), Vec::new())
+            let mut problems = unread_files(&api).await;
+            problems.extend(local_problems_with_queues(&api));
+            sort(&mut problems);
+            (problems, Vec::new())
         };
         Json(success(json!({ "problems": problems }), warnings)).into_response()
     };
@@ -179,7 +187,8 @@ pub(crate) async fn list(State(api): State<Api>, Query(query): Query<ProblemsQue
 
 /// Returns the merged problems of all nodes, and warnings for those that did not respond.
 pub(crate) async fn cluster_wide(api: &Api) -> (Vec<Problem>, Vec<String>) {
-    let local_problems = mergeable_problems(api);
+    let mut local_problems = unread_files(api).await;
+    local_problems.extend(mergeable_problems(api));
     let (responses, warnings) =
         peer_query::query_others::<Vec<Problem>>(api, REQUEST_KIND, Bytes::new(), "its problems").await;
     let mut all = merge_problems(
@@ -280,6 +289,7 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
         if let HealthCause::Endpoints(failures) = &health.cause {
             name_receivers(&mut found, failures, &endpoints);
         }
+        found.error = advice::without_conflicting_hint(&found.error);
         problems.push(found);
     }
     problems.extend(duplicate_scrapes(api));
@@ -297,7 +307,9 @@ fn name_receivers(problem: &mut Problem, failures: &[EndpointFailure], endpoints
     for EndpointFailure { name, error, .. } in failures {
         let mut own =
             endpoints.iter().filter(|endpoint| problem.component.as_ref() == Some(&endpoint.component));
-        let host = own.find(|endpoint| endpoint.name == *name).map_or(name.as_str(), EndpointStatus::host);
+        let host = own
+            .find(|endpoint| delivery::is_same_endpoint(&endpoint.name, name))
+            .map_or(name.as_str(), EndpointStatus::host);
 
         errors.push(if error.contains(host) { error.clone() } else { format!("{host}: {error}") });
         problem.receivers.insert(host.to_owned());
@@ -330,6 +342,25 @@ fn dead_end_problem(api: &Api, id: &str, health: &component::Health) -> Problem 
     let base = problem(api, Severity::Degraded, Some(id.to_owned()), DEAD_END, error, Some(health.since));
 
     Problem { advice: Some(advice::DEAD_END.to_owned()), ..base }
+}
+
+/// Reports the components that do not read a file which their configuration names.
+async fn unread_files(api: &Api) -> Vec<Problem> {
+    let unread = log_sources::unread_named_files(api).await;
+
+    let to_problem = |file: log_sources::LogSource| {
+        let is_missing = file.error.is_empty();
+        let error = format!(
+            "{}: {}",
+            file.name,
+            if is_missing { "the file does not exist" } else { file.error.as_str() }
+        );
+        let base =
+            problem(api, Severity::Degraded, Some(file.component), "A log file is not read", error, None);
+
+        Problem { advice: is_missing.then(|| advice::UNREAD_FILE.to_owned()), ..base }
+    };
+    unread.into_iter().map(to_problem).collect()
 }
 
 /// Reports the components whose series another node sends too.

@@ -69,6 +69,11 @@ impl Rates {
 impl Rate {
     /// `31.2 k/s`
     pub fn format_short(&self) -> String {
+        // A trickle must differ from nothing.
+        if self.per_second > 0.0 && self.per_second < 0.05 {
+            return format!("{:.2}/s", self.per_second.max(0.01));
+        }
+
         let (value, unit) = match self.per_second {
             rate @ ..1e3 => (rate, ""),
             rate @ ..1e6 => (rate / 1e3, " k"),
@@ -110,8 +115,8 @@ mod tests {
     fn short_format_uses_unit_prefixes() {
         let short = |per_second| Rate { items: "samples", per_second }.format_short();
         assert_eq!(
-            [0.0, 0.25, 99.0, 500.0, 31_234.0, 2.5e6].map(short),
-            ["0/s", "0.2/s", "99.0/s", "500/s", "31.2 k/s", "2.5 M/s"]
+            [0.0, 0.02, 0.25, 99.0, 500.0, 31_234.0, 2.5e6].map(short),
+            ["0/s", "0.02/s", "0.2/s", "99.0/s", "500/s", "31.2 k/s", "2.5 M/s"]
         );
     }
 }

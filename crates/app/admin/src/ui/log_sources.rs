@@ -57,11 +57,16 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
 fn title(listing: &LogSourceListing, request: &PageRequest) -> String {
     let sources = count(listing.total, "log source");
 
+    let missing = match listing.missing {
+        0 => String::new(),
+        missing => format!(", {} missing", number(missing as u64)),
+    };
+
     match (listing.total, listing.failed) {
         (0, _) if request.query.is_empty() => "No log sources".to_owned(),
         (0, _) => "No log sources match".to_owned(),
-        (_, 0) => format!("{sources}, none failed"),
-        (_, failed) => format!("{} of {sources} failed", number(failed as u64)),
+        (_, 0) => format!("{sources}, none failed{missing}"),
+        (_, failed) => format!("{} of {sources} failed{missing}", number(failed as u64)),
     }
 }
 
@@ -73,9 +78,13 @@ fn details(api: &Api, listing: &LogSourceListing, request: &PageRequest) -> Vec<
     }
 
     // An invalid target or pattern yields no source, so only the component's health reports it.
-    let relevant = components
+    let mut relevant = components
         .iter()
-        .filter(|component| listing.total == 0 || State::from(&component.health) != State::Healthy);
+        .filter(|component| listing.total == 0 || State::from(&component.health) != State::Healthy)
+        .peekable();
+    if listing.total > 0 && relevant.peek().is_some() {
+        lines.push(text("These components report a problem, which may not concern a listed source:"));
+    }
     lines.extend(relevant.take(MAX_COMPONENTS).map(|component| {
         vec![page::component(&component.id), Inline::Text(format!(": {}", component.health.message))]
     }));

@@ -52,8 +52,10 @@ use crate::VERSION;
 use crate::api::{peer_query, watch};
 use crate::{Api, respond_on_data_runtime};
 use html::PageFrame;
+pub(super) use overview::capitalize;
 use page::{Inline, Line, Page, Part, link};
 pub(super) use page::{count, format_duration, number};
+pub use text::is_display_control;
 pub(super) use value::as_json as value_as_json;
 
 /// The content security policy: no external resources and no inline scripts.

@@ -43,6 +43,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         Part::Summary { title: overview.headline.clone(), details },
         Part::Notes(partial_data_notes(unreachable).into_iter().chain(super::cluster::lost(api)).collect()),
         Part::Table(signals::table(&overview.signals)),
+        Part::Text(signals::periods()),
         findings::problem_list(api, &overview.problems),
         findings::warning_list(api, &overview.warnings),
         Part::Section(titles[0], vec![Part::Table(endpoints(api, None))]),
@@ -59,7 +60,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
 }
 
 /// Capitalizes the first word.
-pub(super) fn capitalize(text: &str) -> String {
+pub(crate) fn capitalize(text: &str) -> String {
     match text.split_once(' ') {
         // IDs stay as they are.
         Some((first, _)) if !first.bytes().all(|byte| byte.is_ascii_lowercase()) => text.to_owned(),
@@ -129,6 +130,25 @@ fn endpoint_row(endpoint: &EndpointStatus) -> Vec<Line> {
     ]
 }
 
+/// Removes the endpoints of an OpenTelemetry exporter for signals that it has never had, if it has had others.
+fn without_unused_signals(mut endpoints: Vec<EndpointStatus>) -> Vec<EndpointStatus> {
+    let is_used = |endpoint: &EndpointStatus| {
+        endpoint.sent_samples > 0 || endpoint.waiting_samples > 0 || endpoint.lost_samples > 0
+    };
+    let in_use: HashSet<String> = endpoints
+        .iter()
+        .filter(|endpoint| is_used(endpoint))
+        .map(|endpoint| endpoint.component.clone())
+        .collect();
+
+    endpoints.retain(|endpoint| {
+        is_used(endpoint)
+            || !flows::OTLP_ITEM_KINDS.contains(&endpoint.items)
+            || !in_use.contains(&endpoint.component)
+    });
+    endpoints
+}
+
 /// Lists the endpoints of all components, or of one.
 pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
     Table {
@@ -141,7 +161,7 @@ pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
             Column::numeric("Lag"),
             Column::numeric("Lost"),
         ],
-        rows: delivery::local_endpoints(&api.controller, &api.flows)
+        rows: without_unused_signals(delivery::local_endpoints(&api.controller, &api.flows))
             .iter()
             .filter(|endpoint| component.is_none_or(|id| endpoint.component == id))
             .map(endpoint_row)

@@ -325,6 +325,7 @@ pub fn count(count: usize, noun: &str) -> String {
 /// Formats a component's throughput, such as `1,200 samples/s`. Empty if it has none.
 pub fn rate(rates: Option<&Vec<Rate>>) -> String {
     let format_rate = |rate: &Rate| match rate.per_second {
+        trickle if trickle > 0.0 && trickle < 0.05 => format!("{:.2} {}/s", trickle.max(0.01), rate.items),
         low_rate @ 0.05..9.95 => format!("{low_rate:.1} {}/s", rate.items),
         high_rate => format!("{} {}/s", number(high_rate.round() as u64), rate.items),
     };

@@ -28,6 +28,13 @@ pub(super) fn table(signals: &[SignalFlow]) -> Table {
     }
 }
 
+/// States the periods that the columns cover.
+pub(super) fn periods() -> Line {
+    vec![Inline::Muted(format!(
+        "Updated every {STEP_SECONDS} s. Rates cover the last minute; Dropped and Lost, the last 30 minutes."
+    ))]
+}
+
 fn row(flow: &SignalFlow) -> Vec<Line> {
     let mut name = text(capitalize(&flow.signal));
     if flow.items != flow.signal {

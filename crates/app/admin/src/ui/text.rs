@@ -49,9 +49,16 @@ fn sparkline(values: &[u64]) -> impl Iterator<Item = char> {
     averages.into_iter().map(move |sum| BARS[(sum * 7 / max) as usize])
 }
 
+/// Whether a character can control a terminal, or reorder the text that follows it.
+#[must_use]
+pub fn is_display_control(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
 /// Replaces control characters, so that untrusted text cannot add lines or control the terminal.
 pub fn sanitize(text: &str) -> String {
-    text.chars().map(|char| if char.is_control() { ' ' } else { char }).collect()
+    text.chars().map(|char| if is_display_control(char) { ' ' } else { char }).collect()
 }
 
 fn write_part(part: &Part, out: &mut String) {
@@ -104,7 +111,7 @@ fn write_part(part: &Part, out: &mut String) {
 
 /// Writes a line of code. Unlike other text, it keeps its tabs.
 fn write_code(line: &str, out: &mut String) {
-    let _ = writeln!(out, "{}", line.replace(|char: char| char.is_control() && char != '\t', " "));
+    let _ = writeln!(out, "{}", line.replace(|char: char| is_display_control(char) && char != '\t', " "));
 }
 
 fn write_problem(problem: &ProblemView, out: &mut String) {

@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use super::report::{Finding, FindingKind};
+use crate::advice;
 use crate::api::failure_causes::{FailureCause, MAX_NAMES};
 use crate::api::problems::{self, Problem};
 use crate::ui::{count, format_duration, number};
@@ -20,7 +21,8 @@ enum Cause {
     Receivers {
         hosts: BTreeSet<String>,
         what: String,
-        advice: Option<String>,
+        /// The advice, or else the error.
+        reason: String,
     },
     Error {
         what: String,
@@ -39,9 +41,11 @@ impl Cause {
                 reason: cause.advice.as_ref().unwrap_or(&cause.error).clone(),
             },
             None if problem.receivers.is_empty() => Self::Error { what, error: problem.error.clone() },
-            None => {
-                Self::Receivers { hosts: problem.receivers.clone(), what, advice: problem.advice.clone() }
-            }
+            None => Self::Receivers {
+                hosts: problem.receivers.clone(),
+                what,
+                reason: problem.advice.as_ref().unwrap_or(&problem.error).clone(),
+            },
         }
     }
 }
@@ -177,8 +181,13 @@ fn targets_title(cause: &FailureCause) -> Option<String> {
         names.push(count(cause.targets as usize - names.len(), "more target"));
     }
 
+    // Such a target responds, although its `up` is 0.
+    let exceeds_limit = cause.advice.as_deref() == Some(advice::SCRAPE_LIMIT);
+
     match names.as_slice() {
         [] => None,
+        [name] if exceeds_limit => Some(format!("{name} exceeds a scrape limit")),
+        names if exceeds_limit => Some(format!("{} exceed a scrape limit", enumerate(names))),
         [name] => Some(format!("{name} is down")),
         names => Some(format!("{} are down", enumerate(names))),
     }
@@ -207,12 +216,14 @@ fn queue_impact(problem: &Problem) -> String {
             format!("{} lost, {} unconfirmed", number(lost.saturating_sub(unconfirmed)), number(unconfirmed))
         }
     };
+    // The table of signals covers another period.
+    let period = if lost == 0 { "" } else { " since the writer started" };
     let disk_full_note = problem.disk_full_in.filter(|_| lost == 0).map(|seconds| {
         let time = format_duration(Duration::from_secs(seconds));
         format!(" At this rate, the disk queue will be full in about {time}.")
     });
 
-    format!("{} pending, {losses}.{}", number(pending), disk_full_note.unwrap_or_default())
+    format!("{} pending, {losses}{period}.{}", number(pending), disk_full_note.unwrap_or_default())
 }
 
 /// `a, b and c`

@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::api::flows::{self, Flow, FlowSummary};
 use crate::api::problems::{self, Problem};
 use crate::api::{delivery, peer_query};
-use crate::ui::count;
+use crate::ui::{capitalize, count};
 use crate::{Api, not_ready_reason, respond_on_data_runtime, success};
 use report::{OverallState, Overview, SignalFlow, UnreachableNode};
 
@@ -31,6 +31,14 @@ const SIGNALS: [(&str, &str); 6] = [
 ];
 /// The age from which a signal counts as delayed. It exceeds the usual batching deadlines.
 pub(crate) const DELAYED_SECONDS: u64 = 60;
+
+/// The causes of missing data that the rates do not reveal.
+#[derive(Clone, Copy, Default)]
+struct Gaps {
+    /// A failed scrape still sends `up` and the `scrape_*` series.
+    are_all_targets_down: bool,
+    has_rejections: bool,
+}
 
 /// Handles `/api/v1/cluster/overview`.
 pub(crate) async fn get(State(api): State<Api>) -> Response {
@@ -63,13 +71,18 @@ pub(crate) async fn cluster_wide(api: &Api) -> Overview {
         ..Overview::default()
     };
 
+    let gaps = Gaps {
+        are_all_targets_down: are_all_targets_down(api, &problems, overview.nodes),
+        has_rejections: problems.iter().any(Problem::is_rejection),
+    };
+
     overview.state = overall_state(&overview);
     overview.headline = match &overview.not_ready {
         Some(_) => "This node is not ready".to_owned(),
         None if api.controller.components().is_empty() && overview.state == OverallState::Healthy => {
             "No components are configured".to_owned()
         }
-        None => format!("{}; {}", describe_flow(&overview.signals), describe_findings(&overview)),
+        None => format!("{}; {}", describe_flow(&overview.signals, gaps), describe_findings(&overview)),
     };
     overview
 }
@@ -131,16 +144,43 @@ fn overall_state(overview: &Overview) -> OverallState {
     }
 }
 
+/// Whether there are targets, and every job fails for all of them on all nodes.
+fn are_all_targets_down(api: &Api, problems: &[Problem], nodes: usize) -> bool {
+    let pools = api.targets.pools();
+    let mut jobs = pools.iter().filter(|pool| pool.known.iter().next().is_some()).peekable();
+
+    jobs.peek().is_some()
+        && jobs.all(|pool| {
+            // The totals of a job without clustering omit the nodes on which it is healthy.
+            problems.iter().any(|problem| {
+                problem.component.as_ref() == Some(&pool.pool)
+                    && problem.down.is_some_and(|(down, total)| down == total)
+                    && (pool.is_shared || problem.nodes.len() >= nodes)
+            })
+        })
+}
+
 /// A signal without output is not reported as stalled, because a converter may send it as another kind.
-fn describe_flow(signals: &[SignalFlow]) -> String {
+fn describe_flow(signals: &[SignalFlow], gaps: Gaps) -> String {
     let delayed = signals.iter().filter(|flow| flow.age_seconds >= DELAYED_SECONDS);
     let mut delayed: Vec<&str> = delayed.map(|flow| flow.signal.as_str()).collect();
     delayed.dedup();
 
-    if signals.is_empty() {
+    let mut impairments = Vec::new();
+    if gaps.are_all_targets_down {
+        impairments.push("all scrapes are failing".to_owned());
+    }
+    if gaps.has_rejections {
+        impairments.push("some data is rejected".to_owned());
+    }
+    if !delayed.is_empty() {
+        impairments.push(format!("delivery of {} is delayed", findings::enumerate(&delayed)));
+    }
+
+    if !impairments.is_empty() {
+        capitalize(&impairments.join(", and "))
+    } else if signals.is_empty() {
         "No data measured yet".to_owned()
-    } else if !delayed.is_empty() {
-        format!("Delivery of {} is delayed", findings::enumerate(&delayed))
     } else if signals.iter().any(|flow| flow.output_per_second > 0.0) {
         "Data is flowing".to_owned()
     } else {

@@ -52,7 +52,7 @@ pub struct SignalFlow {
     pub signal: String,
     /// The counted items, such as `samples` or `data points`.
     pub items: String,
-    /// Emitted by sources, averaged over the last two steps.
+    /// Emitted by sources or converted from another kind, averaged over the last two steps.
     pub input_per_second: f64,
     /// Accepted by receivers, averaged over the last two steps.
     pub output_per_second: f64,

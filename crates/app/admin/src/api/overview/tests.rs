@@ -50,6 +50,26 @@ fn writers_are_grouped_by_the_host_of_their_receiver() {
 }
 
 #[test]
+fn different_errors_of_one_host_are_separate_findings() {
+    let failing =
+        |error: &str| json!({ "what": problems::DELIVERY_FAILING, "receivers": ["loki"], "error": error });
+
+    let findings =
+        findings::by_cause(&[problem("a", &failing("a web page")), problem("b", &failing("status 500"))]);
+
+    assert_eq!(findings[1].error, "status 500");
+}
+
+#[test]
+fn target_above_a_limit_is_not_titled_as_down() {
+    let cause = json!({ "targets": 1, "error": "", "names": ["app"], "advice": crate::advice::SCRAPE_LIMIT });
+
+    let findings = findings::by_cause(&[problem("job", &json!({ "down": [1, 1], "causes": [cause] }))]);
+
+    assert_eq!(titles(&findings), ["app exceeds a scrape limit"]);
+}
+
+#[test]
 fn degraded_components_are_named_warnings() {
     let degraded =
         |id: &str, error: &str| problem(id, &json!({ "what": problems::DEGRADED, "error": error }));
@@ -63,7 +83,7 @@ fn degraded_components_are_named_warnings() {
 }
 
 #[test]
-fn headline_names_the_delayed_signals() {
+fn headline_names_every_impairment() {
     let flow = |signal: &str, output_per_second, age_seconds| SignalFlow {
         signal: signal.to_owned(),
         output_per_second,
@@ -71,12 +91,21 @@ fn headline_names_the_delayed_signals() {
         ..SignalFlow::default()
     };
 
-    assert_eq!(describe_flow(&[flow("metrics", 5.0, 30), flow("logs", 0.0, 0)]), "Data is flowing");
+    let flowing = [flow("metrics", 5.0, 30), flow("logs", 0.0, 0)];
+    let delayed = [flow("metrics", 5.0, 0), flow("logs", 0.0, 90)];
+    let none = Gaps::default();
+
+    assert_eq!(describe_flow(&flowing, none), "Data is flowing");
+    assert_eq!(describe_flow(&delayed, none), "Delivery of logs is delayed");
+    assert_eq!(describe_flow(&[flow("metrics", 0.0, 0)], none), "No data was sent in the last minute");
     assert_eq!(
-        describe_flow(&[flow("metrics", 5.0, 0), flow("logs", 0.0, 90)]),
-        "Delivery of logs is delayed"
+        describe_flow(&flowing, Gaps { are_all_targets_down: true, ..none }),
+        "All scrapes are failing"
     );
-    assert_eq!(describe_flow(&[flow("metrics", 0.0, 0)]), "No data was sent in the last minute");
+    assert_eq!(
+        describe_flow(&delayed, Gaps { has_rejections: true, ..none }),
+        "Some data is rejected, and delivery of logs is delayed"
+    );
 }
 
 #[test]

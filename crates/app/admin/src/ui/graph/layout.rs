@@ -9,8 +9,9 @@ pub const BOX: (f64, f64) = (172.0, 38.0);
 const GAP: (f64, f64) = (72.0, 14.0);
 /// The height reserved for an edge that crosses a layer.
 const BEND_HEIGHT: f64 = 10.0;
-/// The target aspect ratio of a graph with many parts, and the height up to which they stay in one column.
-const ASPECT_RATIO: f64 = 1.8;
+/// The width up to which parts are placed side by side. It fits a window of 1440 pixels.
+const MAX_WRAPPED_WIDTH: f64 = 1340.0;
+/// The height up to which the parts stay in one column.
 const MAX_SINGLE_COLUMN_HEIGHT: f64 = 600.0;
 /// The number of ordering passes and of positioning passes.
 const ORDERING_PASSES: usize = 12;
@@ -181,8 +182,9 @@ impl Layout {
     /// Wraps a tall stack of parts into columns. `part_origins` has the first item and the top of each part.
     fn wrap(&mut self, part_origins: &[(usize, f64)]) {
         let step = self.width + GAP.0;
-        let max_height = (self.height * step / ASPECT_RATIO).sqrt();
-        if self.height <= max_height.max(MAX_SINGLE_COLUMN_HEIGHT) {
+        let columns = ((MAX_WRAPPED_WIDTH + GAP.0) / step).floor().max(1.0);
+        let max_height = (self.height / columns).max(MAX_SINGLE_COLUMN_HEIGHT);
+        if self.height <= max_height {
             return;
         }
         let (total, width) = (self.height, self.width);
@@ -190,7 +192,8 @@ impl Layout {
         self.height = 0.0;
         for (index, (first, part_top)) in part_origins.iter().enumerate() {
             let (end, bottom) = part_origins.get(index + 1).copied().unwrap_or((self.items.len(), total));
-            if bottom - top > max_height.max(MAX_SINGLE_COLUMN_HEIGHT) && *part_top > top {
+            let has_next_column = left + step + width <= MAX_WRAPPED_WIDTH;
+            if has_next_column && bottom - top > max_height && *part_top > top {
                 (left, top) = (left + step, *part_top);
             }
             for item in &mut self.items[*first..end] {
@@ -355,6 +358,19 @@ mod tests {
             position(1).unwrap().0 > position(0).unwrap().0
                 && position(3).unwrap().1 > position(0).unwrap().1
         );
+    }
+
+    #[test]
+    fn parts_are_side_by_side_only_if_they_fit_the_window() {
+        let chains = |length: usize| {
+            let edges = Vec::from_iter(
+                (1..120_usize).filter(|to| to / length == (to - 1) / length).map(|to| (to - 1, to)),
+            );
+            layout(&[BOX; 120], &edges).width
+        };
+
+        assert!((2.0 * BOX.0..=MAX_WRAPPED_WIDTH).contains(&chains(1)));
+        assert!(chains(4) <= MAX_WRAPPED_WIDTH);
     }
 
     proptest! {

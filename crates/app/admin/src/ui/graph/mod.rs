@@ -13,6 +13,7 @@ use super::page::{
 };
 use super::{PageRequest, component, findings};
 use crate::Api;
+use crate::api::problems;
 use draw::{Drawing, MAX_DRAWN, short_rate};
 
 /// With more components than this, modules are collapsed by default.
@@ -37,7 +38,8 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         "" if components.len() <= MAX_EXPANDED_COMPONENTS => "all",
         open => open,
     };
-    let failing = failing_components(&components);
+    let states = states(api, &components);
+    let failing = failing_components(&components, &states);
     let is_expanded = |id: &str| {
         let contains = |inner: &str| inner != id && is_within(inner, id);
         let reveals_failure = open.is_empty() && failing.iter().any(|inner| contains(inner));
@@ -47,7 +49,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let mut drawing = Drawing {
         request,
         rates: &rates,
-        states: &states(&components),
+        states: &states,
         omitted: 0,
         modules: &modules,
         is_expanded: &is_expanded,
@@ -84,9 +86,9 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
 }
 
 /// Returns the IDs of the components that have failed, without the modules that only contain one.
-fn failing_components(components: &[ComponentInfo]) -> Vec<String> {
+fn failing_components(components: &[ComponentInfo], states: &HashMap<&str, State>) -> Vec<String> {
     let is_failing = |info: &&ComponentInfo| {
-        matches!(State::from(&info.health), State::Unhealthy | State::Exited)
+        matches!(states[&*info.id], State::Unhealthy | State::Exited)
             && info.health.cause != HealthCause::NestedComponent
     };
     components.iter().filter(is_failing).map(|info| info.id.clone()).collect()
@@ -199,12 +201,21 @@ fn reachable_from<'a>(id: &'a str, edges: &[(&'a str, &'a str)]) -> BTreeSet<&'a
 }
 
 /// Returns the state of each component. A module is degraded if anything in it is, since it may be collapsed.
-fn states(components: &[ComponentInfo]) -> HashMap<&str, State> {
+fn states<'a>(api: &Api, components: &'a [ComponentInfo]) -> HashMap<&'a str, State> {
     let mut states: HashMap<_, _> =
         components.iter().map(|info| (&*info.id, State::from(&info.health))).collect();
     for id in components.iter().filter(|info| info.health.is_degraded).map(|info| &info.id) {
         for (end, _) in id.match_indices('/') {
             states.entry(&id[..end]).and_modify(|state| *state = State::Degraded.min(*state));
+        }
+    }
+
+    // The overview counts a degradation that loses data as a problem, not as a warning.
+    for problem in problems::local_problems(api).iter().filter(|problem| !problem.is_warning()) {
+        if let Some(state) = problem.component.as_deref().and_then(|id| states.get_mut(id))
+            && *state != State::Exited
+        {
+            *state = State::Unhealthy;
         }
     }
     states
@@ -213,7 +224,7 @@ fn states(components: &[ComponentInfo]) -> HashMap<&str, State> {
 /// Formats live updates for the graph: one line per component, with its ID, rate, state and symbol.
 pub(super) fn live_updates(api: &Api) -> String {
     let (components, rates) = (api.controller.components(), api.rates.current());
-    let states = states(&components);
+    let states = states(api, &components);
     let line = |ComponentInfo { id, .. }: &ComponentInfo| {
         let state = states[&**id];
         format!("{id}\t{}\t{}\t{}", short_rate(rates.get(id)), state.name(), draw::symbol(state))
