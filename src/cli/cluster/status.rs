@@ -25,7 +25,8 @@ const BARS: [char; 8] = ['_', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 /// Show whether data is flowing through the cluster, and list its problems
 #[derive(Args)]
 #[command(
-    after_help = "The exit code is 1 if there is a problem or a node does not respond, and 0 otherwise."
+    after_help = "The exit code is 1 if there is a problem or a member of the cluster does not respond, and 0 otherwise.\n\
+                  Once the cluster has removed a failed node, it is listed as lost and no longer affects the exit code."
 )]
 pub struct Status {
     /// Show the details of warnings, not only their titles
@@ -85,6 +86,7 @@ fn render(overview: &Overview, expands_warnings: bool) -> String {
             ["SIGNAL", "INPUT/S", "OUTPUT/S", "DROPPED", "LOST", "PENDING", "AGE", "RECENT OUTPUT"];
         let rows = overview.signals.iter().map(|flow| row(flow, overview.step_seconds));
         text += &format!("\n{}", table(headings, rows.collect()));
+        text += "Rates cover the last minute; DROPPED and LOST, the last 30 minutes.\n";
     }
 
     let describe_fully = |finding: &Finding| describe(finding, overview.nodes);
@@ -223,6 +225,7 @@ Data is flowing
 
 SIGNAL             INPUT/S  OUTPUT/S  DROPPED  LOST  PENDING  AGE    RECENT OUTPUT
 metrics (samples)  1200     0.50      0        5     7        1m30s  _▂█
+Rates cover the last minute; DROPPED and LOST, the last 30 minutes.
 
 Problems:
   p

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use admin::is_display_control;
+
 /// Formats a table with columns that fit their content, two spaces apart.
 pub fn table<const COLUMNS: usize>(headings: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
     table_of(headings, rows.iter().cloned())
@@ -50,12 +52,12 @@ pub(super) fn enumerate(names: &[String], limit: usize) -> String {
 
 /// Escapes control characters, so that untrusted labels and errors cannot control the terminal or add lines.
 pub fn printable(text: &str) -> String {
-    if !text.contains(char::is_control) {
+    if !text.contains(is_display_control) {
         return text.to_owned();
     }
 
     text.chars()
-        .map(|c| if c.is_control() { c.escape_default().to_string() } else { c.to_string() })
+        .map(|c| if is_display_control(c) { c.escape_default().to_string() } else { c.to_string() })
         .collect()
 }
 
@@ -67,5 +69,6 @@ mod tests {
     fn control_characters_are_escaped() {
         let text = table(["A", "B"], vec![["x\x1b[2J\ny".to_owned(), "é".to_owned()]]);
         assert_eq!(text, "A              B\nx\\u{1b}[2J\\ny  é\n");
+        assert_eq!(printable("a\u{202e}b"), "a\\u{202e}b");
     }
 }

@@ -97,7 +97,8 @@ impl Targets {
 
         let mut text = printout.finish() + &table.render();
         if survey.selected < survey.total {
-            text.push_str(&format!("{} of {} targets\n", survey.selected, survey.total));
+            let noun = if survey.total == 1 { "target" } else { "targets" };
+            text.push_str(&format!("{} of {} {noun}\n", survey.selected, survey.total));
         }
         text.extend(self.hints(&survey).iter().map(|hint| format!("Hint: {hint}\n")));
         text.push_str(&render_dropped(&dropped));
