@@ -87,6 +87,7 @@ const CASES: &[(&str, &str)] = &[
     ("app=~healthy|annotation", "Partly sent: no job scrapes…shop/annotation-0"),
     ("app=annotation", "Not sent: rule 1 of discovery.relabel.pods…on the pods"),
     ("prometheus.scrape.url", "expected host:port without a scheme"),
+    ("prometheus.scrape.pods", "Not sent…has no targets: rule 1 of discovery.relabel.pods"),
     ("two_keeps latency", "Not sent…Its series are named latency_bucket"),
     ("ancient orders_total", "Not sent…more than a year in the past"),
     ("merged orders_total", "Partly sent…their samples are mixed"),

@@ -21,6 +21,9 @@ loki.source.file "apps" {
 	]
 	forward_to = [loki.process.clean.receiver]
 }
+local.file_match "typo" {
+	path_targets = [{ __path__ = "DIR/lgos/*.log", job = "typo" }]
+}
 loki.process "clean" {
 	stage.drop { expression = "debug" }
 	forward_to = [loki.write.out.receiver]
@@ -81,6 +84,7 @@ async fn lines_are_followed_from_their_file_without_revealing_them() {
         ("good".to_owned(), "Sent: the logs of good"),
         ("noisy --signal logs".to_owned(), "Not sent…stage 1"),
         ("good --signal traces".to_owned(), "Not sent: no component receives spans"),
+        ("typo".to_owned(), "Not sent…finds no file that matches"),
         ("unknown".to_owned(), "Not found"),
     ];
     join_all(cases.iter().map(|(query, expected)| explain(&node, query, expected))).await;

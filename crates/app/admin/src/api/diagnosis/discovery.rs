@@ -6,17 +6,18 @@ use std::collections::HashSet;
 use component::{HealthState, Targets};
 use discovery_components::{kubernetes as kubernetes_discovery, relabel};
 use model::relabel::NameScheme;
-use model::{LabelsBuilder, LabelsList};
+use model::{LabelsBuilder, LabelsList, LazyLabels};
 use runtime::ComponentInfo;
 use scrape::DropReason;
 use syntax::FromValue as _;
 
-use super::arguments_of;
+use super::job::Job;
 use super::query::ObjectKind;
 use super::report::{Outcome, Stage, Step};
 use super::rules::RuleChain;
-use super::subject::Subject;
+use super::subject::{MAX_MEMBERS, Subject};
 use super::unscraped::{Cause, JobFit, Likelihood};
+use super::{arguments_of, search};
 use crate::api::log_sources;
 use crate::{Api, advice};
 
@@ -62,6 +63,52 @@ pub(super) fn rules_dropping_logs(
 
     causes.sort_by_key(|cause| Reverse(cause.likelihood));
     causes.into_iter().map(|cause| cause.step).collect()
+}
+
+/// Reports that the subject is a scrape job without targets, with the rule or the discovery that causes it.
+pub(super) fn empty_job(api: &Api, components: &[ComponentInfo], subject: &Subject<'_>) -> Option<Step> {
+    let pools = search::pools_named(api, subject);
+    if pools.iter().any(|pool| pool.known.iter().next().is_some()) {
+        return None;
+    }
+
+    let job = Job::of_pool(components, &pools.first()?.pool)?;
+    let text = format!("the job {} has no targets", subject.title);
+
+    let mut visited = HashSet::new();
+    let mut pending = vec![job.component];
+    while let Some(consumer) = pending.pop() {
+        for input in components.iter().filter(|other| consumer.references_to.contains(&other.id)) {
+            if !input.name.starts_with("discovery.") || !visited.insert(&input.id) {
+                continue;
+            }
+
+            let cause = rule_dropping_all(api, input).or_else(|| failure(api, input).map(|cause| cause.step));
+            if let Some(cause) = cause {
+                return Some(Step {
+                    outcome: Outcome::NotSent,
+                    text: format!("{text}: {}", cause.text),
+                    ..cause
+                });
+            }
+            pending.push(input);
+        }
+    }
+
+    let step = Step::failed(Stage::Discovery, text).at(job.location());
+    Some(step.with_remedy("Check its targets, or the selectors of its monitor."))
+}
+
+/// Returns the last rule that drops a target, if the component is a `discovery.relabel` that keeps none.
+fn rule_dropping_all(api: &Api, component: &ComponentInfo) -> Option<Step> {
+    let id = &component.id;
+    let arguments = arguments_of::<relabel::Arguments>(api, id)?;
+    let members = arguments.targets.0.members().take(MAX_MEMBERS).map(LazyLabels::to_builder).collect();
+    let rule = RuleChain::of_blocks(&arguments.rule, NameScheme::Utf8).dropping_rule(members)?;
+
+    let text = format!("rule {} of {id} drops them: {}", rule.index + 1, rule.describe());
+    let location = api.controller.block_location(id, &[("rule", rule.index)]).unwrap_or_default();
+    Some(Step::failed(Stage::TargetRules, text).at(&location).with_remedy(rule.remedy()))
 }
 
 /// Searches each list once. Many jobs can relabel the targets of one discovery.

@@ -232,7 +232,15 @@ impl Inquiry<'_> {
         let causes = self.causes(&subject).await;
         let is_job = |name: &str| name == "prometheus.scrape" || name.starts_with("prometheus.operator.");
         let has_jobs = self.components.iter().any(|component| is_job(&component.name));
-        unscraped::conclude(subject, own, causes, has_jobs)
+        let empty_job = discovery::empty_job(self.api, self.components, &subject);
+        let diagnosis = unscraped::conclude(subject, own, causes, has_jobs);
+
+        match empty_job {
+            Some(step) if diagnosis.result.outcome == Outcome::NotFound => {
+                Diagnosis::ending_at(Vec::new(), step)
+            }
+            _ => diagnosis,
+        }
     }
 
     /// Returns the reasons why the subject may not be scraped, the likeliest first.

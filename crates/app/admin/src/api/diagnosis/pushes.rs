@@ -67,6 +67,7 @@ impl Pushes {
         let has_metric = questions.first().is_some_and(|question| !question.metric.is_empty());
         if !self.may_be_lost(&diagnosis.result, has_metric) {
             self.qualify_loss(diagnosis);
+            self.mention_filter(diagnosis);
             return false;
         }
 
@@ -106,6 +107,15 @@ impl Pushes {
         let is_incomplete = self.is_recording_recent && !matches!(self.coverage, Coverage::All);
         if self.has_series && is_incomplete && diagnosis.result.outcome == Outcome::NotSent {
             Gaps::from(sent::recent_recording()).qualify(diagnosis);
+        }
+    }
+
+    /// Further series of the subject may be dropped, while those that were found are sent.
+    fn mention_filter(&self, diagnosis: &mut Diagnosis) {
+        let filter = self.dropping.iter().find(|component| !component.is_on_branch);
+        if let Some(filter) = filter.filter(|_| self.has_series && diagnosis.result.outcome == Outcome::Sent)
+        {
+            diagnosis.result.add_remedy(&filter.note());
         }
     }
 
@@ -190,6 +200,15 @@ mod tests {
         assert_eq!(outcome(Pushes::default(), None), Outcome::NotFound);
         assert_eq!(outcome(with_filter(), None), Outcome::Unconfirmed);
         assert_eq!(outcome(with_filter(), Some(Step::failed(Stage::Processing, "drops"))), Outcome::NotSent);
+    }
+
+    #[test]
+    fn sent_pushes_mention_the_filter_on_their_path() {
+        let mut diagnosis = Diagnosis::ending_at(Vec::new(), Step::passed(Stage::Receiver, "accepts"));
+
+        Pushes { has_series: true, ..with_filter() }.mention_filter(&mut diagnosis);
+
+        assert!(diagnosis.result.remedy.contains("drops some pushed metrics"));
     }
 
     #[test]

@@ -70,7 +70,12 @@ pub(super) async fn diagnose(
 
     let result = &mut diagnosis.result;
     if is_partial {
-        result.outcome = Outcome::Partial;
+        if result.outcome == Outcome::Unconfirmed {
+            // These would be listed as not sent.
+            diagnosis.metrics.retain(|fate| fate.result.outcome != Outcome::Unconfirmed);
+        } else {
+            result.outcome = Outcome::Partial;
+        }
         result.text = format!(
             "for {} of {followed} targets, such as {}, {}",
             failures.len(),
@@ -148,7 +153,8 @@ fn mark_collisions(targets: &mut [TracedTarget]) {
     }
 }
 
-/// Returns the index of each target that loses data. A closed port of a pod that is sent does not count.
+/// Returns the index of each target that loses data, or else of each that may. A closed port of a pod that is
+/// sent does not count.
 fn failures(targets: &[TracedTarget]) -> Vec<usize> {
     let sent = targets.iter().filter(|target| target.result().outcome == Outcome::Sent);
     let sent: HashSet<_> = sent.map(|target| (&target.found.target.pool, &target.found.instance)).collect();
@@ -159,5 +165,27 @@ fn failures(targets: &[TracedTarget]) -> Vec<usize> {
             && (target.result().stage > Stage::Scrape
                 || !sent.contains(&(&target.found.target.pool, &target.found.instance)))
     };
-    (0..targets.len()).filter(|index| has_failed(&targets[*index])).collect()
+    let (possible, certain): (Vec<usize>, Vec<usize>) = (0..targets.len())
+        .filter(|index| has_failed(&targets[*index]))
+        .partition(|index| targets[*index].result().outcome == Outcome::Unconfirmed);
+
+    if certain.is_empty() { possible } else { certain }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::survey::OwnedTarget;
+    use super::*;
+
+    #[test]
+    fn unconfirmed_target_is_not_counted_among_losses() {
+        let target = |outcome| TracedTarget {
+            found: Match::from(OwnedTarget::default()),
+            trace: Trace::ending_at(Step::new(Stage::Receiver, outcome, "")),
+        };
+        let targets = [Outcome::Sent, Outcome::Unconfirmed, Outcome::NotSent].map(target);
+
+        assert_eq!(failures(&targets), [2]);
+        assert_eq!(failures(&targets[..2]), [1]);
+    }
 }

@@ -197,6 +197,18 @@ impl PoolFilter {
     }
 }
 
+/// Returns the pools whose job or component is the subject.
+pub(super) fn pools_named(api: &Api, subject: &Subject<'_>) -> Vec<PoolTargets> {
+    let Some(name) = subject.query.name().filter(|_| subject.objects.is_empty()) else { return Vec::new() };
+
+    let mut pools = api.targets.pools();
+    pools.retain(|pool| {
+        let filter = PoolFilter::new(api, subject, &pool.pool);
+        filter.is_named || filter.job.as_ref() == Some(&name.text)
+    });
+    pools
+}
+
 /// Searches the targets that this node knows, one at a time.
 pub(super) fn find(api: &Api, subject: &mut Subject<'_>, down: &Sample) -> KnownTargets {
     let query = subject.query;

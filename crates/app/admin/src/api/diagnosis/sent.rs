@@ -14,9 +14,9 @@ use super::items::drops::{self, DroppingComponent};
 use super::pipeline::{OperationId, PipelineBuilder};
 use super::rejections::Rejection;
 use super::report::{Diagnosis, Outcome, Stage, Step};
-use super::series;
 use super::subject::{MAX_PODS, Subject};
 use super::tally::Tally;
+use super::{series, survey};
 use crate::Api;
 use crate::api::delivery;
 use crate::topology::Topology;
@@ -137,6 +137,9 @@ impl WriterSearch<'_> {
         if observed.is_some_and(|time| time < MIN_OBSERVATION) {
             sent.is_recording_recent = true;
             sent.gaps.add(recent_recording());
+        }
+        if observed.is_some() {
+            sent.gaps.merge(survey::lost_nodes(self.api));
         }
 
         if !selected.is_empty() {

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cluster::Cluster;
 use model::Layout;
 use prometheus_components::remote_write::sent::Endpoints;
 use scrape::{Health, Target, TargetStatus};
 use serde::{Deserialize, Serialize};
 
+use super::gap::Gaps;
 use super::job::TargetRef;
 use super::query::TargetQuery;
 use super::report::{Outcome, Stage, Step};
@@ -26,6 +28,8 @@ pub(super) const REQUEST_KIND: &str = "explain.survey";
 const TIME_LIMIT: Duration = Duration::from_millis(750);
 /// The number of jobs whose targets are counted separately, which bounds a response to less than 1 MiB.
 const MAX_JOBS: usize = 100;
+/// How long a lost node may explain that data is missing. By then, its work has moved or has ended.
+const LOST_NODE_PERIOD: Duration = Duration::from_secs(15 * 60);
 
 /// A target and its owner.
 #[derive(Clone, Default, Deserialize, Serialize)]
@@ -157,6 +161,18 @@ pub(super) fn silent_node(warning: &str) -> Step {
         .with_remedy("Check the node with collector cluster nodes, and retry.")
 }
 
+/// Returns a gap for each node that was lost recently. No other node knows what it has read or received.
+pub(super) fn lost_nodes(api: &Api) -> Gaps {
+    let mut gaps = Gaps::default();
+
+    for node in api.cluster.iter().flat_map(Cluster::lost_nodes).filter(|node| node.ago < LOST_NODE_PERIOD) {
+        let text = format!("the node {} was lost recently, and may have had this data", node.name);
+        let step = Step::new(Stage::Owner, Outcome::Unconfirmed, text);
+        gaps.add(step.with_remedy("Check the node with collector cluster nodes."));
+    }
+    gaps
+}
+
 /// Surveys this node.
 pub(super) async fn local(api: Api, question: Question) -> Result<Survey, String> {
     let components = api.controller.components();
@@ -188,6 +204,12 @@ pub(super) async fn local(api: Api, question: Question) -> Result<Survey, String
             deadline: Instant::now() + TIME_LIMIT,
         };
         survey.sent = search.run(rejections);
+
+        // The name of a scrape job stands for its targets, unless pushes with that name were found.
+        if !survey.sent.is_pushed && !search::pools_named(&api, &subject).is_empty() {
+            survey.sent.gaps = Gaps::default();
+            survey.sent.dropping.clear();
+        }
     }
     if is_cut_short {
         survey.sent.gaps.add(sent::time_limit(&api));

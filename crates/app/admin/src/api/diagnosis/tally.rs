@@ -125,9 +125,11 @@ impl Tally {
         let failing_endpoint = losses.clone().find(|step| {
             step.stage == Stage::Receiver || (step.stage == Stage::WriteRules && !metric.is_empty())
         });
-        if let Some(loss) = failing_endpoint.or_else(|| ends.iter().map(|(end, _)| *end).find(is_loss)) {
+        let is_uncertain = |end: &Step| end.outcome == Outcome::Unconfirmed;
+        let other_loss = ends.iter().map(|(end, _)| *end).filter(is_loss).min_by_key(|end| is_uncertain(end));
+        if let Some(loss) = failing_endpoint.or(other_loss) {
             return Some(Step {
-                outcome: Outcome::Partial,
+                outcome: if is_uncertain(loss) { Outcome::Unconfirmed } else { Outcome::Partial },
                 text: format!("{summary}, but {}", loss.text),
                 ..loss.clone()
             });

@@ -20,7 +20,7 @@ use super::suggestions::Suggestions;
 use super::tally::Tally;
 use super::{exporter, rejections, response, timestamps};
 use crate::api::{delivery, peer_query};
-use crate::ui::number;
+use crate::ui::{count, number};
 use crate::{Api, advice};
 
 /// The kind of the peer request.
@@ -237,10 +237,9 @@ fn last_scrape(target: &Target, status: &TargetStatus) -> Step {
 
     let TargetStatus { scrapes, failures, warning, .. } = status;
     let age = (jiff::Timestamp::now().as_millisecond() - status.last_scrape).max(0) / 1000;
-    let samples = number(status.samples as u64);
-    let text = format!(
-        "{url} returned {samples} samples {age} s ago; {failures} of {scrapes} scrapes failed; {warning}"
-    );
+    let samples = count(status.samples, "sample");
+    let text =
+        format!("{url} returned {samples} {age} s ago; {failures} of {scrapes} scrapes failed; {warning}");
     Step::passed(Stage::Scrape, text.trim_end_matches("; "))
 }
 

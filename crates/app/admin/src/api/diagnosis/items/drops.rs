@@ -60,6 +60,11 @@ pub(crate) struct DroppingComponent {
 }
 
 impl DroppingComponent {
+    /// Returns a sentence for a result that has not observed it.
+    pub fn note(&self) -> String {
+        format!("{} drops some pushed metrics; collector tap lists them.", self.id)
+    }
+
     /// Reports it as a path that could not be checked.
     pub fn gap(&self) -> Step {
         let (id, seconds) = (&self.id, WINDOW.as_secs());

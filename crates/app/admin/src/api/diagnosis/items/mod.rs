@@ -4,12 +4,13 @@
 pub(super) mod drops;
 mod observation;
 mod path;
+mod patterns;
 mod selection;
 mod sources;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::Cluster;
 use futures_util::future::join_all;
@@ -30,6 +31,9 @@ pub(super) use selection::is_path;
 /// The number of observations while items wait in a component. Together, they exceed the default
 /// `decision_wait` of tail sampling.
 const MAX_ROUNDS: usize = 7;
+
+/// The number of receivers in a message.
+const MAX_RECEIVERS: usize = 3;
 
 /// A signal whose items are observed.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq, Serialize)]
@@ -71,7 +75,7 @@ pub(super) struct Finding {
     pub diagnosis: Diagnosis,
     /// One for each node that did not respond.
     pub warnings: Vec<String>,
-    /// Whether any node has a source or an item of the subject.
+    /// Whether any node has a source, a pattern or an item of the subject.
     pub is_found: bool,
 }
 
@@ -98,12 +102,60 @@ pub(super) async fn diagnose(api: &Api, target: &str, signal: ItemSignal) -> Res
 
     let items = format!("{} of {}", signal.items(), subject.title);
     let followed = path::follow(&nodes, &items);
-    let is_found = followed.is_some();
+    let is_found =
+        followed.is_some() || nodes.values().flat_map(|node| &node.causes).any(is_unmatched_pattern);
     let exists = is_path(target) || subject.exists();
 
     let mut diagnosis = followed.unwrap_or_else(|| absence(&nodes, signal, &subject.title, exists));
+    if diagnosis.result.outcome == Outcome::Sent {
+        pod_without_file(&nodes).into_iter().for_each(|gap| gaps.add(gap));
+    } else if diagnosis.result.stage == Stage::Source && diagnosis.result.outcome >= Outcome::Unconfirmed {
+        gaps.merge(survey::lost_nodes(api));
+    }
+
     gaps.qualify(&mut diagnosis);
     Ok(Finding { diagnosis, warnings, is_found })
+}
+
+fn is_unmatched_pattern(cause: &Step) -> bool {
+    (cause.stage, cause.outcome) == (Stage::Source, Outcome::NotSent)
+}
+
+/// Reports a pod whose patterns match no file on any node, while those of another pod do. It is not a certain
+/// loss, because a collector outside the cluster may read the file.
+fn pod_without_file(nodes: &Observations) -> Option<Step> {
+    let pods = || nodes.values().flat_map(|node| &node.pod_has_file);
+    let with_file: BTreeSet<&String> =
+        pods().filter(|(_, has_file)| **has_file).map(|(pod, _)| pod).collect();
+    if with_file.is_empty() {
+        return None;
+    }
+
+    let (pod, _) = pods().find(|(pod, _)| !with_file.contains(pod))?;
+    let text = format!("no log file was found for some pods, such as {pod}");
+    let remedy = format!("For the cause, run collector explain {pod} --signal logs.");
+    Some(Step::new(Stage::Source, Outcome::Unconfirmed, text).with_remedy(remedy))
+}
+
+/// Describes a subject that may push to `receiver`, but of which nothing was observed.
+fn silent_application(nodes: &Observations, signal: ItemSignal, title: &str, receiver: &str) -> Step {
+    let items = signal.items();
+    let absence = format!("no {items} of {title} arrived in {} s", WINDOW.as_secs());
+    let remedy =
+        "Repeat the command while the application is active, and check its endpoint and service.name.";
+
+    let rejecting: BTreeSet<&str> =
+        nodes.values().flat_map(|node| &node.rejecting_receivers).map(String::as_str).collect();
+    let text = if rejecting.is_empty() {
+        format!("{absence}, for example at {receiver}")
+    } else {
+        let names = Vec::from_iter(rejecting.into_iter().take(MAX_RECEIVERS)).join(" or ");
+        let output = if signal == ItemSignal::Traces { "traces" } else { "logs" };
+        format!(
+            "{absence} at {receiver} or elsewhere; any sent to {names} are rejected, because output.{output} is empty"
+        )
+    };
+    Step::new(Stage::Source, Outcome::Unconfirmed, text).with_remedy(remedy)
 }
 
 /// Observes all nodes at the same time, and again while items wait in a component.
@@ -149,9 +201,6 @@ async fn observe(api: &Api, request: &Request) -> (Observations, Vec<String>) {
 /// Diagnoses a subject of which no node has a source or an item. It `exists` if it is a path, or known to
 /// Kubernetes.
 fn absence(nodes: &Observations, signal: ItemSignal, title: &str, exists: bool) -> Diagnosis {
-    let items = signal.items();
-    let seconds = WINDOW.as_secs();
-
     let mut causes: Vec<Step> = Vec::new();
     for cause in nodes.values().flat_map(|node| &node.causes) {
         if causes.len() <= MAX_OTHER_CAUSES && !causes.contains(cause) {
@@ -160,16 +209,10 @@ fn absence(nodes: &Observations, signal: ItemSignal, title: &str, exists: bool) 
     }
 
     // Only a pattern without files and a rule are known to concern the subject. The former has selected it.
-    let pattern =
-        causes.iter().position(|cause| (cause.stage, cause.outcome) == (Stage::Source, Outcome::NotSent));
+    let pattern = causes.iter().position(is_unmatched_pattern);
     let known = pattern.or_else(|| causes.iter().position(|cause| cause.stage == Stage::TargetRules));
     let receiver = nodes.values().find_map(|node| node.receiver.as_ref()).filter(|_| !is_path(title));
-    let silence = receiver.map(|receiver| {
-        let text = format!("no {items} of {title} arrived in {seconds} s, for example at {receiver}");
-        Step::new(Stage::Source, Outcome::Unconfirmed, text).with_remedy(
-            "Repeat the command while the application is active, and check its endpoint and service.name.",
-        )
-    });
+    let silence = receiver.map(|receiver| silent_application(nodes, signal, title, receiver));
 
     let result = match (known, silence) {
         (Some(index), silence) => {

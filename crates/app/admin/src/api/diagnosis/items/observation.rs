@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::selection::Selection;
 use super::sources::{self, Source};
-use super::{ItemSignal, Request};
+use super::{ItemSignal, Request, patterns};
 use crate::api::delivery::{self, EndpointStatus};
 use crate::api::diagnosis::gap::Gaps;
 use crate::api::diagnosis::pipeline::endpoint;
@@ -91,6 +91,10 @@ pub(super) struct Observation {
     pub sources: Vec<Source>,
     /// A component whose senders cannot be listed, such as an OTLP receiver.
     pub receiver: Option<String>,
+    /// The OTLP receivers whose `output` block lacks the signal.
+    pub rejecting_receivers: Vec<String>,
+    /// Whether a file matches, for each pod of the subject that has a pattern.
+    pub pod_has_file: BTreeMap<String, bool>,
     /// Why the subject may have no source.
     pub causes: Vec<Step>,
     pub gaps: Gaps,
@@ -121,6 +125,12 @@ pub(super) async fn local(api: Api, request: Request) -> Result<Observation, Str
         return Ok(observation);
     }
 
+    for ComponentInfo { id, name, .. } in &components {
+        if name == "otelcol.receiver.otlp" && !observation.hops.contains_key(id) {
+            observation.rejecting_receivers.push(id.clone());
+        }
+    }
+
     let Ok(_permit) = watch::VIEWERS.try_acquire() else {
         return Err("live debugging has too many viewers".to_owned());
     };
@@ -145,6 +155,10 @@ pub(super) async fn local(api: Api, request: Request) -> Result<Observation, Str
     let after = delivery::local_endpoints(&api.controller, &api.flows);
     let state = NodeState { api: &api, topology: &topology, signal, before, after };
     state.complete(&components, &mut observation);
+
+    if signal == ItemSignal::Logs {
+        patterns::add_unread(&api, &components, &selection, &mut observation);
+    }
 
     if observation.sources.is_empty() && !observation.hops.values().any(Hop::is_seen) {
         observation.causes = sources::causes(&api, &components, &observation, &selection, &target, signal);
@@ -291,6 +305,12 @@ impl NodeState<'_> {
         let step = if PRINTERS.contains(&name.as_str()) {
             Step::failed(Stage::Forwarding, format!("{id} only prints the {items}"))
                 .with_remedy("Forward them to a writer or an exporter too.")
+        } else if name.starts_with("otelcol.connector.") {
+            let derived = if name == "otelcol.connector.spanlogs" { "logs" } else { "metrics" };
+            Step::failed(Stage::Forwarding, format!("{id} only derives {derived} from the {items}"))
+                .with_remedy(format!(
+                    "To store the {items} too, add an exporter to the output of its sender."
+                ))
         } else if !is_exporter && name != "loki.write" {
             Step::failed(Stage::Forwarding, format!("{id} forwards {items} to no component"))
                 .with_remedy("Connect it, or its sender, to a writer or an exporter.")
@@ -319,6 +339,12 @@ impl NodeState<'_> {
         let EndpointStatus { url, items, .. } = status;
         let mut step = endpoint::delivery(writer, url, Some(status), MAX_LAG_SECONDS);
         if step.stage == Stage::Queue && step.outcome == Outcome::Pending {
+            if status.sent_samples == 0 && status.waiting_samples == 0 {
+                let text = format!("{} has sent no {items} to {url}, and has none queued", writer.id);
+                return Step::new(Stage::Queue, Outcome::Unconfirmed, text)
+                    .with_remedy("Repeat the command while the application is active.");
+            }
+
             // The remedy names arguments of remote write.
             step.remedy = "Repeat the command, and check collector cluster delivery.".to_owned();
         }

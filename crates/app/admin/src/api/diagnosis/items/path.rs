@@ -102,7 +102,9 @@ impl<'a> Walk<'a> {
         let priority = |step: &&Step| (step.outcome != Outcome::Pending, step.outcome);
         let Some(step) = open.map(|source| &source.step).min_by_key(priority) else { return fate };
 
-        if fate.result.outcome == Outcome::Sent && step.outcome != Outcome::Sent {
+        // The state of a queue does not concern a source that has put nothing into it.
+        let is_silent = step.outcome == Outcome::Unconfirmed && fate.result.stage == Stage::Queue;
+        if is_silent || (fate.result.outcome == Outcome::Sent && step.outcome != Outcome::Sent) {
             fate.result = step.clone();
         }
         if fate.steps.first().is_some_and(|first| first.stage == Stage::Processing) {

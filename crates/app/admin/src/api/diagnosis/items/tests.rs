@@ -130,3 +130,35 @@ fn items_are_selected_by_their_origin_and_not_by_other_attributes() {
         assert!(!matches(target), "{target}");
     }
 }
+
+#[test]
+fn source_without_a_line_precedes_the_state_of_the_queue() {
+    let step = Step::new(Stage::Source, Outcome::Unconfirmed, "no line");
+    let source = Source { component: "in".to_owned(), state: LogSourceState::Reading, step };
+    let queue =
+        Hop { ends: vec![Step::new(Stage::Queue, Outcome::Pending, "queued")], ..unseen(&[], Losses::None) };
+    let idle = node(vec![("in", unseen(&["out"], Losses::None)), ("out", queue)]);
+
+    assert_eq!(result(vec![Observation { sources: vec![source], ..idle }]).text, "no line");
+}
+
+#[test]
+fn receiver_that_rejects_the_signal_is_named() {
+    let rejecting_receivers = vec!["closed".to_owned()];
+    let node = Observation { receiver: Some("in".to_owned()), rejecting_receivers, ..Observation::default() };
+
+    let text = absence(&cluster(vec![node]), ItemSignal::Traces, "cart", false).result.text;
+
+    assert!(text.ends_with("closed are rejected, because output.traces is empty"), "{text}");
+}
+
+#[test]
+fn pod_needs_a_file_on_only_one_node() {
+    let with_files = |first: bool, second: bool| Observation {
+        pod_has_file: [("cart-0".to_owned(), first), ("cart-1".to_owned(), second)].into(),
+        ..Observation::default()
+    };
+
+    assert!(pod_without_file(&cluster(vec![with_files(true, false), with_files(false, true)])).is_none());
+    assert!(pod_without_file(&cluster(vec![with_files(true, false)])).unwrap().text.ends_with("cart-1"));
+}
