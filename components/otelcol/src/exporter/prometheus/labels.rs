@@ -2,13 +2,20 @@
 //! of its series.
 
 use std::borrow::Cow;
+use std::rc::Rc;
 
 use go_compat::float::Decimal;
+use hashbrown::HashMap;
 use model::labels::METRIC_NAME;
 use model::{Labels, LabelsBuilder};
 
 use super::rows::{PointKey, Row};
 use crate::names;
+
+/// The label with the upper bound of a histogram's bucket.
+pub(super) const BUCKET_LABEL: &str = "le";
+/// The label with the quantile of a summary.
+pub(super) const QUANTILE_LABEL: &str = "quantile";
 
 /// A label name and value. An empty value stands for no label.
 pub(super) type Label<'a> = (Cow<'a, str>, String);
@@ -37,58 +44,103 @@ fn last_values<'l, 'a: 'l>(pairs: impl Iterator<Item = &'l Label<'a>>) -> Labels
     labels.build()
 }
 
-/// The labels of the latest row of one resource, from which those of the same point's next row are derived.
+/// The labels of the latest row of one resource, from which those of the next row are derived. Consecutive
+/// points mostly have the same attribute keys, so only values are replaced.
 #[derive(Default)]
-pub(super) struct RowLabels {
+pub(super) struct RowLabels<'a> {
     point: Option<PointKey>,
-    labels: LabelsBuilder,
-    name: Name,
+    shared: Option<Rc<SharedLabels>>,
+    /// Each attribute key of the point, with the index of its label unless a resource attribute overrides it.
+    keys: Vec<(Cow<'a, str>, Option<usize>)>,
+    /// The names that the rows can have, in order, with their values. An empty value stands for no label.
+    labels: Vec<(String, String)>,
+    /// The index of `__name__`, unless an attribute replaces the name.
+    name_index: Option<usize>,
+    /// The index of the bucket's or quantile's label, if a row of the point has set it.
+    extra_index: Option<usize>,
+    /// The texts of bounds and quantiles, by their bits.
+    numbers: HashMap<u64, String>,
 }
 
-/// The state of the label `__name__`.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-enum Name {
-    #[default]
-    Unset,
-    /// The name of the metric with this suffix.
-    Suffixed(&'static str),
-    /// An attribute has replaced the name.
-    Replaced,
-}
-
-impl RowLabels {
-    /// Returns the labels of a row. The rows of a point must be passed in their order.
-    pub fn of(&mut self, row: &Row<'_>) -> &LabelsBuilder {
+impl<'a> RowLabels<'a> {
+    /// Returns the labels of a row, sorted by name. The rows of a point must be passed in their order.
+    pub fn of(&mut self, row: &Row<'a>) -> impl Iterator<Item = (&str, &str)> + Clone {
         if self.point != Some(row.point_key) {
             self.start_point(row);
         }
 
-        if self.name != Name::Replaced && self.name != Name::Suffixed(row.suffix) {
-            self.labels.set(METRIC_NAME, &[row.family.name.as_str(), row.suffix].concat());
-            self.name = Name::Suffixed(row.suffix);
+        if let Some(index) = self.name_index {
+            let name = &mut self.labels[index].1;
+            name.clone_from(&row.family.name);
+            name.push_str(row.suffix);
         }
 
-        // Buckets and quantiles are the last rows of their point, so the label never has to be removed.
-        if let Some((name, value)) = row.extra_label {
-            self.labels.set(name, &Decimal(value).to_string());
+        // Buckets and quantiles are the last rows of their point, so the label stays until the next point.
+        if let Some((name, number)) = row.extra_label
+            && let Some(index) = self.extra_index.or_else(|| self.index(name))
+        {
+            let text = self.numbers.entry(number.to_bits()).or_insert_with(|| Decimal(number).to_string());
+            self.labels[index].1.clone_from(text);
+            self.extra_index = Some(index);
         }
-        &self.labels
+
+        let labels = self.labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        labels.filter(|(_, value)| !value.is_empty())
     }
 
-    fn start_point(&mut self, row: &Row<'_>) {
-        let SharedLabels { all, overrides } = &*row.family.labels;
+    fn start_point(&mut self, row: &Row<'a>) {
+        let shared = &row.family.labels;
+        let attributes = row.point.attributes().to_vec();
+        let keys = || attributes.iter().map(|(key, _)| key);
         self.point = Some(row.point_key);
-        self.labels = all.to_builder();
-        self.name = if overrides.get(METRIC_NAME).is_some() { Name::Replaced } else { Name::Unset };
 
-        for (key, value) in row.point.attributes().to_vec() {
-            let name = names::label(&key);
-            if name == METRIC_NAME {
-                self.name = Name::Replaced;
-            }
-            if overrides.get(&name).is_none() {
-                self.labels.set(&name, &value.to_text());
+        let has_same_names = self.shared.as_ref().is_some_and(|last| Rc::ptr_eq(last, shared))
+            && keys().eq(self.keys.iter().map(|(key, _)| key));
+        if !has_same_names {
+            self.set_names(shared, &Vec::from_iter(keys().cloned()));
+        }
+
+        if let Some(index) = self.extra_index.take() {
+            let (name, value) = &mut self.labels[index];
+            shared.all.get(name).unwrap_or_default().clone_into(value);
+        }
+
+        for ((_, index), (_, value)) in self.keys.iter().zip(&attributes) {
+            if let Some(index) = index {
+                value.to_text().as_ref().clone_into(&mut self.labels[*index].1);
             }
         }
+    }
+
+    /// Lists the names of a point with these attribute `keys`, and sets the shared values.
+    fn set_names(&mut self, shared: &Rc<SharedLabels>, keys: &[Cow<'a, str>]) {
+        let SharedLabels { all, overrides } = &**shared;
+        let attribute_names = Vec::from_iter(keys.iter().map(|key| names::label(key)));
+
+        let mut names = Vec::from_iter(all.iter().map(|(name, _)| name));
+        names.extend(attribute_names.iter().map(String::as_str));
+        names.extend([METRIC_NAME, BUCKET_LABEL, QUANTILE_LABEL]);
+        names.sort_unstable();
+        names.dedup();
+
+        // The strings are reused, because some SDKs order the attributes of each point differently.
+        self.labels.resize_with(names.len(), Default::default);
+        for ((name, value), new_name) in self.labels.iter_mut().zip(names) {
+            new_name.clone_into(name);
+            all.get(new_name).unwrap_or_default().clone_into(value);
+        }
+
+        let index = |name: &String| self.index(name).filter(|_| overrides.get(name).is_none());
+        self.keys = keys.iter().cloned().zip(attribute_names.iter().map(index)).collect();
+
+        let is_name_replaced =
+            overrides.get(METRIC_NAME).is_some() || attribute_names.iter().any(|name| name == METRIC_NAME);
+        self.name_index = self.index(METRIC_NAME).filter(|_| !is_name_replaced);
+        self.extra_index = None;
+        self.shared = Some(shared.clone());
+    }
+
+    fn index(&self, name: &str) -> Option<usize> {
+        self.labels.binary_search_by(|(other, _)| other.as_str().cmp(name)).ok()
     }
 }

@@ -12,7 +12,7 @@ use otlp::{
 };
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::labels::{Label, SharedLabels};
+use super::labels::{BUCKET_LABEL, Label, QUANTILE_LABEL, SharedLabels};
 use super::{Arguments, histogram};
 use crate::identity::attributes_hash;
 use crate::names;
@@ -287,7 +287,7 @@ impl<'a, 'r> Rows<'a, 'r> {
         self.rows.push(point.row("_count", None, summary.count() as f64));
 
         for quantile in summary.quantiles() {
-            let label = ("quantile", quantile.quantile());
+            let label = (QUANTILE_LABEL, quantile.quantile());
             self.rows.push(point.row("", Some(label), quantile.value().unwrap_or(0.0)));
         }
     }
@@ -339,7 +339,7 @@ impl<'a, 'r> Rows<'a, 'r> {
             let is_last = bound == f64::INFINITY;
             let value = if is_last { count } else { total };
             let exemplars = remaining.extract_if(.., |exemplar| exemplar.value <= bound || is_last).collect();
-            self.rows.push(Row { exemplars, ..point.row("_bucket", Some(("le", bound)), value) });
+            self.rows.push(Row { exemplars, ..point.row("_bucket", Some((BUCKET_LABEL, bound)), value) });
         }
     }
 }

@@ -28,6 +28,7 @@ pub(super) fn sorted_order(rows: &[Row<'_>], keys: &PointKeys) -> Vec<u32> {
 pub(super) fn layout(cache: &PushCache, rows: &[Row<'_>], order: &[u32]) -> Layout {
     let row = |index: &u32| &rows[*index as usize];
     let mut labels = RowLabels::default();
+    let mut builder = LayoutBuilder::default();
     let mut chunks: Vec<Arc<Chunk>> = Vec::new();
 
     // Only some exports have `target_info`. In a run with other series, it would cache those twice.
@@ -40,7 +41,7 @@ pub(super) fn layout(cache: &PushCache, rows: &[Row<'_>], order: &[u32]) -> Layo
             rest = after;
 
             let series = cache.find(run).unwrap_or_else(|| {
-                let built = Arc::new(build(run_rows.iter().map(row), &mut labels));
+                let built = Arc::new(build(run_rows.iter().map(row), &mut labels, &mut builder));
                 cache.offer(run, &built);
                 built
             });
@@ -52,11 +53,13 @@ pub(super) fn layout(cache: &PushCache, rows: &[Row<'_>], order: &[u32]) -> Layo
     Layout::new(chunks).with_ranks((!order.is_sorted()).then(|| order.into()))
 }
 
-fn build<'r, 'a: 'r>(rows: impl Iterator<Item = &'r Row<'a>>, labels: &mut RowLabels) -> Layout {
-    let mut series = LayoutBuilder::default();
-
+fn build<'r, 'a: 'r>(
+    rows: impl Iterator<Item = &'r Row<'a>>,
+    labels: &mut RowLabels<'a>,
+    series: &mut LayoutBuilder,
+) -> Layout {
     for row in rows {
-        if series.push_with_metadata(labels.of(row).iter(), row.family.metadata.as_ref()).is_err() {
+        if series.push_with_metadata(labels.of(row), row.family.metadata.as_ref()).is_err() {
             // No receiver accepts so many labels. A series without labels fits, and keeps the rows aligned.
             let _ = series.push(std::iter::empty());
         }

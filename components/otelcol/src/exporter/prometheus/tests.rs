@@ -181,6 +181,29 @@ fn attributes_named_like_generated_labels_keep_their_precedence() {
 }
 
 #[test]
+fn labels_of_a_point_do_not_remain_on_the_next() {
+    let point = |(route, job): (&str, &str)| {
+        format!(
+            r#"{{"count":"1","bucketCounts":["1"],"timeUnixNano":"1000000","attributes":[
+            {{"key":"route","value":{{"stringValue":"{route}"}}}},{{"key":"job","value":{{"stringValue":"{job}"}}}}]}}"#
+        )
+    };
+    let points = [("/a", "own"), ("", "other"), ("/c", "")].map(point).join(",");
+    let metric =
+        format!(r#"{{"name":"d","histogram":{{"aggregationTemporality":2,"dataPoints":[{points}]}}}}"#);
+
+    let expected = [
+        r#"{__name__="d_count", job="own", route="/a"} 1 1"#,
+        r#"{__name__="d_bucket", job="own", le="+Inf", route="/a"} 1 1"#,
+        r#"{__name__="d_count", job="other"} 1 1"#,
+        r#"{__name__="d_bucket", job="other", le="+Inf"} 1 1"#,
+        r#"{__name__="d_count", route="/c"} 1 1"#,
+        r#"{__name__="d_bucket", le="+Inf", route="/c"} 1 1"#,
+    ];
+    assert_eq!(samples(NO_INFO_LABELS, &request(&metric)), expected);
+}
+
+#[test]
 fn point_older_than_latest_of_its_series_is_dropped() {
     let metric = r#"{"name":"g","gauge":{"dataPoints":[
         {"asInt":"1","timeUnixNano":"2000000"},
