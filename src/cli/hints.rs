@@ -84,7 +84,7 @@ const COMMAND_HINTS: &[(&[&str], &str)] = &[
     ),
     (&["health", "healthcheck"], "to check a running collector: `collector ready`"),
     (
-        &["queue", "usage"],
+        &["usage"],
         "this partial build lacks the command; to get it, run `cargo install --locked --path .` in the \
          repository",
     ),

@@ -21,7 +21,6 @@ mod loadtest;
 mod log_level;
 mod lsp;
 mod manual;
-#[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
 mod queue;
 mod rbac;
 mod ready;
@@ -119,7 +118,6 @@ enum Command {
     /// Print the Kubernetes RBAC roles that a configuration needs
     Rbac(rbac::Rbac),
     /// List, verify or drain the disk queues in a storage directory
-    #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
     Queue(queue::Queue),
     /// Check that a running collector is ready, as the health check of a container
     Ready(ready::Ready),
@@ -250,7 +248,6 @@ fn execute(Cli { command, warnings }: Cli) -> ExitCode {
         Command::Compare(compare) => compare.execute(),
         Command::Convert(convert) => convert.execute(),
         Command::Rbac(rbac) => rbac.execute(),
-        #[cfg(all(feature = "loki", feature = "otelcol", feature = "pyroscope"))]
         Command::Queue(queue) => queue.execute(),
         Command::Ready(ready) => ready.execute(),
         Command::Reload(reload) => reload.execute(),

@@ -8,11 +8,10 @@ use std::{fs, io};
 
 use anyhow::{Context as _, Result};
 use clap::Args;
-use delivery::{Inspection, Payload};
-use otelcol_components::exporter::QueuedTelemetry as OtlpPayload;
-use pyroscope_components::write::QueuedProfile as ProfilePayload;
+use delivery::Inspection;
 
-use super::tenants::{Tenants, add_payload};
+use super::record_format::RecordFormat;
+use super::tenants::Tenants;
 
 /// The subdirectory of a component that contains one queue per endpoint.
 pub const QUEUE_DIR: &str = "queue";
@@ -159,38 +158,29 @@ impl DiskQueue {
     }
 
     /// Reads every record of the queue without modifying it.
-    pub fn inspect(&self) -> Inspection {
-        self.inspect_by_tenant().0
+    ///
+    /// # Errors
+    /// This build lacks the component that wrote the queue. Unreadable files are part of the inspection.
+    pub fn inspect(&self) -> Result<Inspection> {
+        Ok(self.inspect_by_tenant()?.0)
     }
 
     /// Like [`Self::inspect`], and also returns the data of each tenant.
-    pub fn inspect_by_tenant(&self) -> (Inspection, Tenants) {
-        match self.writer {
-            Writer::RemoteWrite => self.inspect_as::<remote_write::QueuedBatch>(),
-            Writer::Loki => self.inspect_as::<loki_components::write::Block>(),
-            Writer::Pyroscope => self.inspect_as::<ProfilePayload>(),
-            Writer::OtlpHttp | Writer::OtlpGrpc => self.inspect_as::<OtlpPayload>(),
-        }
-    }
+    pub fn inspect_by_tenant(&self) -> Result<(Inspection, Tenants)> {
+        let format = RecordFormat::of(self.writer).with_context(|| {
+            format!(
+                "this partial build cannot read the queue of {}; select other queues with --component, or \
+                 run `cargo install --locked --path .` in the repository to get all components",
+                self.component
+            )
+        })?;
 
-    fn inspect_as<P: Payload>(&self) -> (Inspection, Tenants) {
-        let mut tenants = Tenants::new();
-        let inspection = delivery::inspect::<P>(&self.path, &mut |payload, bytes| {
-            add_payload(&mut tenants, payload, bytes)
-        });
-
-        (inspection, tenants)
+        Ok((format.inspect)(&self.path))
     }
 
     /// Whether no unacknowledged item is left. Reads only the newest file.
     pub fn is_empty(&self) -> bool {
-        let items = match self.writer {
-            Writer::RemoteWrite => delivery::rows_on_disk::<remote_write::QueuedBatch>(&self.path),
-            Writer::Loki => delivery::rows_on_disk::<loki_components::write::Block>(&self.path),
-            Writer::Pyroscope => delivery::rows_on_disk::<ProfilePayload>(&self.path),
-            Writer::OtlpHttp | Writer::OtlpGrpc => delivery::rows_on_disk::<OtlpPayload>(&self.path),
-        };
-        items.is_ok_and(|items| items == 0)
+        RecordFormat::of(self.writer).is_some_and(|format| matches!((format.rows_on_disk)(&self.path), Ok(0)))
     }
 
     /// The JSON fields that identify the queue, followed by the fields of the object `fields`.

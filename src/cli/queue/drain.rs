@@ -100,7 +100,7 @@ impl Drain {
         let queue = single_queue(self.selection.queues()?)?;
         let config = self.receiver.config(&queue)?;
         let access = Access::check(&queue.path)?;
-        let before = queue.inspect();
+        let before = queue.inspect()?;
         if let Some(problem) = before.problems.iter().find(|problem| problem.is_io_error()) {
             bail!("{}: {}", problem.file.display(), problem.cause);
         }
@@ -108,7 +108,7 @@ impl Drain {
         let (progress, after) = if before.items > 0 {
             self.drain(&queue, config, access)?
         } else {
-            (Progress::default(), queue.inspect())
+            (Progress::default(), queue.inspect()?)
         };
         if let Some(problem) = after.problems.iter().find(|problem| problem.is_io_error()) {
             bail!("cannot count the remaining items: {}: {}", problem.file.display(), problem.cause);
@@ -174,7 +174,7 @@ impl Drain {
         let mut progress =
             sent.map_err(|error| anyhow!(storage.with_real_path(&format!("{error:#}"), &drained.path)))?;
         progress.last_error = progress.last_error.map(|error| storage.with_real_path(&error, &drained.path));
-        Ok((progress, drained.inspect()))
+        Ok((progress, drained.inspect()?))
     }
 
     /// Runs the writer until the queue is empty, the timeout expires or a signal arrives.

@@ -33,7 +33,7 @@ impl List {
         let queues = self.selection.queues()?;
         let (mut rows, mut complete) = (Vec::new(), true);
         for queue in &queues {
-            let (inspection, mut tenants) = queue.inspect_by_tenant();
+            let (inspection, mut tenants) = queue.inspect_by_tenant()?;
             complete &= !inspection.problems.iter().any(delivery::Problem::is_io_error);
             if !inspection.problems.is_empty() {
                 print_stderr(format_args!(

@@ -5,6 +5,7 @@ mod discover;
 mod drain;
 mod list;
 mod receiver;
+mod record_format;
 mod replay;
 mod server;
 mod storage;

@@ -22,7 +22,9 @@ impl Verify {
     /// Returns whether all selected queues are intact.
     pub fn execute(self) -> Result<bool> {
         let queues = self.selection.queues()?;
-        let results: Vec<_> = queues.iter().map(|queue| (queue, queue.inspect())).collect();
+        let inspections = queues.iter().map(DiskQueue::inspect).collect::<Result<Vec<_>>>()?;
+        let results: Vec<_> = queues.iter().zip(inspections).collect();
+
         match self.output {
             Output::Json => println!("{:#}", results.iter().map(to_json).collect::<Value>()),
             Output::Text if results.is_empty() => println!("No queues found."),
