@@ -1,5 +1,6 @@
 # Alloy flushes its event queue on a timer, so the number of flushes varies.
 # The labels of the build_info series describe the build and the machine.
+# Only the collector has the counter of dropped UDP packets, which also changes the number of scraped samples.
 defaults:
   config: |
     prometheus.exporter.statsd "e" {
@@ -15,6 +16,8 @@ defaults:
   ignore:
     - {name: .*_build_info, field: 'labels\[(version|revision|branch|tags|go.*)\]'}
     - {name: statsd_exporter_event_queue_flushed_total, field: value}
+    - {name: statsd_exporter_udp_packet_drops_total}
+    - {name: scrape_samples_scraped|scrape_samples_post_metric_relabeling, field: value}
   quiet: 3
 cases:
   - name: types
@@ -314,7 +317,7 @@ cases:
         scrape_timeout  = "1s"
         forward_to      = [prometheus.relabel.keep.receiver]
       }
-      // Keeps the recordings small. `scrape_samples_scraped` still counts all series.
+      // Keeps the recordings small.
       prometheus.relabel "keep" {
         forward_to = [prometheus.remote_write.out.receiver]
         rule {
@@ -354,4 +357,3 @@ differences:
     cases: [legacy-quantiles]
   - summary: The StatsD exporter also exposes `statsd_exporter_udp_packet_drops_total`, which is always 0.
     reason: The standalone statsd_exporter and an earlier release have it, so their queries keep working.
-    cases: ['.*']
