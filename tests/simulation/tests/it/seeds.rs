@@ -17,6 +17,37 @@ fn seeded_schedules_keep_the_guarantees() {
     let seeds = std::env::var("SIMULATION_SEEDS").unwrap_or_else(|_| DEFAULT_SEEDS.to_owned());
     let Seeds(seeds) = seeds.parse().unwrap_or_else(|error| panic!("SIMULATION_SEEDS: {error}"));
 
+    check(seeds);
+}
+
+/// With the default seeds, these make 50. They are split so that each test ends well within its timeout.
+mod full_tier {
+    #[test]
+    #[ignore = "runs 11 whole clusters; part of the full tier"]
+    fn seeds_6_to_16_keep_the_guarantees() {
+        super::check(6..=16);
+    }
+
+    #[test]
+    #[ignore = "runs 11 whole clusters; part of the full tier"]
+    fn seeds_17_to_27_keep_the_guarantees() {
+        super::check(17..=27);
+    }
+
+    #[test]
+    #[ignore = "runs 11 whole clusters; part of the full tier"]
+    fn seeds_28_to_38_keep_the_guarantees() {
+        super::check(28..=38);
+    }
+
+    #[test]
+    #[ignore = "runs 11 whole clusters; part of the full tier"]
+    fn seeds_39_to_49_keep_the_guarantees() {
+        super::check(39..=49);
+    }
+}
+
+fn check(seeds: impl IntoIterator<Item = u64>) {
     let mut failed = Vec::new();
     for seed in seeds {
         let outcome = case(seed).run();
