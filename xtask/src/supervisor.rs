@@ -19,7 +19,13 @@ pub const SUBCOMMAND: &str = "supervise";
 
 /// Returns a command that runs `program` under a supervisor, until the caller closes its standard input.
 /// `Child::wait` does that, so take the input first.
+///
+/// Inheriting orphans needs Linux. Elsewhere, the command runs `program` directly.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
+    if !cfg!(target_os = "linux") {
+        return run::cargo_like(program);
+    }
+
     // A build of the workspace replaces xtask's file while this process runs.
     let mut command = run::cargo_like("/proc/self/exe");
     command.arg(SUBCOMMAND).arg(program).stdin(Stdio::piped());

@@ -1,5 +1,6 @@
 //! No process outlives a supervised command.
 
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used)] // tests fail by panicking
 
 use std::io::{BufRead as _, BufReader};

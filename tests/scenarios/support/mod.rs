@@ -15,8 +15,6 @@ pub mod tls_proxy;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::ops::Range;
-use std::os::linux::net::SocketAddrExt as _;
-use std::os::unix::net::{SocketAddr, UnixListener};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -81,9 +79,7 @@ pub fn free_port() -> u16 {
     // Starting at a different port in each process avoids those that a finished test has just used.
     let offset = std::process::id() as usize * 50 % PORTS.len();
     for port in PORTS.cycle().skip(offset).take(PORTS.len()) {
-        // Each test has its own process. The kernel releases an abstract socket's name when the process ends.
-        let name = SocketAddr::from_abstract_name(format!("collector-test-port-{port}")).unwrap();
-        let Ok(claim) = UnixListener::bind_addr(&name) else { continue };
+        let Some(claim) = claim_port(port) else { continue };
 
         // The probe does not listen: a child that another thread is starting would keep the port in use.
         let probe = tokio::net::TcpSocket::new_v4().unwrap();
@@ -95,6 +91,25 @@ pub fn free_port() -> u16 {
         }
     }
     panic!("all ports in {PORTS:?} are in use");
+}
+
+/// Claims a port among the processes of the tests. The kernel releases an abstract socket's name when the
+/// process ends.
+#[cfg(target_os = "linux")]
+fn claim_port(port: u16) -> Option<std::os::unix::net::UnixListener> {
+    use std::os::linux::net::SocketAddrExt as _;
+    use std::os::unix::net::{SocketAddr, UnixListener};
+
+    let name = SocketAddr::from_abstract_name(format!("collector-test-port-{port}")).unwrap();
+    UnixListener::bind_addr(&name).ok()
+}
+
+/// Claims a port with a file lock, because only Linux has abstract sockets.
+#[cfg(not(target_os = "linux"))]
+fn claim_port(port: u16) -> Option<std::fs::File> {
+    let file =
+        std::fs::File::create(std::env::temp_dir().join(format!("collector-test-port-{port}"))).ok()?;
+    file.try_lock().is_ok().then_some(file)
 }
 
 /// A timeout that is generous enough for a busy machine.

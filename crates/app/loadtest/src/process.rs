@@ -408,6 +408,7 @@ mod tests {
         }
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn pause_and_resume_reach_the_process() {
         let (_dir, process) = shell("while :; do sleep 0.01; done");

@@ -102,6 +102,7 @@ fn kilobytes(status: &str, field: &str) -> Option<u64> {
 mod tests {
     use super::*;
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn reads_cpu_time_and_memory_of_this_process() {
         let before = ProcessStats::read(std::process::id()).unwrap();

@@ -402,6 +402,7 @@ mod tests {
         all.iter().map(one).collect()
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn missing_poll_fields_keep_their_last_values() {
         let mut monitor = ClusterMonitor::default();
