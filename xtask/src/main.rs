@@ -16,6 +16,7 @@ mod proto;
 mod reference;
 mod release;
 mod run;
+mod scripts;
 mod summary;
 mod supervisor;
 mod test_suite;
@@ -39,7 +40,7 @@ cargo xtask COMMAND
   tools release install the programs that release and cross-check run; requires micromamba and pip
   tools prometheus
                 build the Prometheus that receives the samples of scenarios; requires Go
-  check         check crate layering, test targets, dependencies, their features and GitHub workflows
+  check         check crate layering, test targets, dependencies, their features, GitHub workflows and scripts
   advisories    check the dependencies for security advisories; downloads the RustSec database
   docs          build the documentation site in target/book and check its links
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
@@ -56,8 +57,14 @@ cargo xtask COMMAND
 ";
 
 /// The steps of `cargo xtask check`.
-const CHECKS: &[fn() -> Result<()>] =
-    &[layers::check, test_targets::check, features::check, dependencies::check, workflows::check];
+const CHECKS: &[fn() -> Result<()>] = &[
+    layers::check,
+    test_targets::check,
+    features::check,
+    dependencies::check,
+    workflows::check,
+    scripts::check,
+];
 
 fn main() -> Result<()> {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

@@ -45,6 +45,9 @@ const CHECK_TOOLS: &[Tool] = &[
     Tool { name: "cargo-deny", version: "0.19.0", source: Source::Conda("cargo-deny") },
     Tool { name: "lychee", version: "0.23.0", source: Source::Conda("lychee") },
     Tool { name: "mdbook", version: "0.5.2", source: Source::Conda("mdbook") },
+    Tool { name: "mypy", version: "2.3.0", source: Source::Conda("mypy") },
+    Tool { name: "ruff", version: "0.16.9", source: Source::Conda("ruff") },
+    Tool { name: "shellcheck", version: "0.11.0", source: Source::Conda("shellcheck") },
 ];
 
 /// The programs that `release` and `cross-check` run.
