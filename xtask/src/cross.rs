@@ -33,10 +33,11 @@ pub const BUILD_TOOLS: [(&str, &str); 3] = [("cmake", "cmake"), ("make", "make")
 /// The location of the standard library's source in a sysroot.
 const SOURCE: &str = "lib/rustlib/src";
 
-/// Runs Clippy on the collector for each target, or for all targets if there are none.
+/// Runs Clippy on the collector for each target, or for all targets if there are none. For macOS, it also
+/// type-checks xtask and the tests.
 ///
 /// # Errors
-/// Fails if a target is unknown, a tool is missing or Clippy reports a warning.
+/// Fails if a target is unknown, a tool is missing, Clippy reports a warning or the code does not compile.
 pub fn check(targets: &[String]) -> Result<()> {
     let targets =
         if targets.is_empty() { TARGETS.to_vec() } else { targets.iter().map(String::as_str).collect() };
@@ -54,6 +55,13 @@ pub fn check(targets: &[String]) -> Result<()> {
             "--",
             "-Dwarnings",
         ]))?;
+
+        // `cargo xtask test` builds all of this on macOS. Warnings are allowed, because the tests that need
+        // Linux leave their shared code unused.
+        if target == MACOS {
+            let arguments = ["--locked", "--workspace", "--bins", "--tests", "--keep-going"];
+            run::succeed(cargo("check", target)?.args(arguments))?;
+        }
     }
     Ok(())
 }
