@@ -1,5 +1,8 @@
 //! `cargo xtask …`: development tasks. Each subcommand has its own file, and this one dispatches to them.
 
+#[cfg(not(unix))]
+compile_error!("the development tasks need Linux or macOS; on Windows, run them in WSL");
+
 mod changed;
 mod compat;
 mod cross;
@@ -8,6 +11,7 @@ mod dependencies;
 mod docs;
 mod e2e;
 mod features;
+mod fuzz;
 mod hosts;
 mod layers;
 mod pictures;
@@ -50,7 +54,8 @@ cargo xtask COMMAND
   windows       build the Windows executable, or take --binary EXE, and test it under Wine;
                 --exporter tests only the system calls of prometheus.exporter.windows
   release       build and verify the release artifacts; see `cargo xtask release --help`
-  cross-check   run Clippy on the collector for the named targets, or for all supported targets
+  cross-check   run Clippy on the collector for the named targets, or for all supported targets;
+                for macOS, also type-check xtask and the tests
   reference     generate docs/reference from the component schemas
   pictures      start a three-node cluster and save UI screenshots in docs/; requires chromium
   proto         generate the Rust types for proto/*.proto

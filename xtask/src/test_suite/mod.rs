@@ -4,6 +4,7 @@ mod junit;
 mod libtest;
 mod needs;
 mod nextest;
+mod preflight;
 mod progress;
 mod selection;
 
@@ -13,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 
 pub use self::selection::{Selection, Tier};
 use crate::summary::{Outcome, Summary, TestResult};
-use crate::{hosts, run, tools, windows, workspace};
+use crate::{cross, fuzz, hosts, run, tools, windows, workspace};
 
 const HELP: &str = "\
 cargo xtask test [ARGS]                  the first tier: no root, no servers and no real-time deadlines
@@ -54,6 +55,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
     if selection.is_everything() {
         let benchmarks = run::succeed(run::cargo().args(["build", "--workspace", "--benches"]));
         summary.results.push(step_result("build of the benchmarks", benchmarks));
+        summary.results.push(step_result("build of the fuzz targets", fuzz::build()));
+        summary.results.push(step_result("cargo xtask cross-check", cross::check(&[])));
         summary.results.push(step_result("cargo xtask windows", windows::run(&[])));
         summary.results.push(step_result("cargo xtask hosts", hosts::run(&[])));
     }
@@ -67,6 +70,8 @@ pub fn run(arguments: &[String]) -> Result<()> {
 /// # Errors
 /// Fails if a prerequisite is missing, or a download or the build fails. A failed test is part of the summary.
 pub fn run_selected(selection: &Selection) -> Result<Summary> {
+    preflight::check(selection)?;
+
     tools::install_test_runner()?;
     let listing = nextest::Listing::build(selection)?;
 

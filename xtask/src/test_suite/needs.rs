@@ -33,6 +33,8 @@ pub enum Need {
     Parts(&'static str),
     ReleasedCollector,
     OptimizedCollector,
+    /// The programs of `cargo xtask tools release`, which pip and micromamba install.
+    CrossCompilers,
 }
 
 use Need::{Debian, Go, Micromamba, Parts, Program, Python, Root, Script};
@@ -117,10 +119,25 @@ pub fn of_tests(tier: Tier, tests: &[String]) -> BTreeSet<Need> {
     }
 }
 
-/// Returns the needs of `cargo xtask windows` and `cargo xtask hosts`, which start hours into the full tier.
+/// Returns the needs of `cargo xtask cross-check`, `windows` and `hosts`, which end the full tier.
 pub fn of_other_platforms() -> impl Iterator<Item = Need> {
     let programs = [&windows::TOOLS[..], &hosts::TOOLS, &cross::MINGW, &cross::BUILD_TOOLS].concat();
-    programs.into_iter().map(|(program, package)| Program(program, package))
+    let programs = programs.into_iter().map(|(program, package)| Program(program, package));
+
+    programs.chain([Micromamba, Need::CrossCompilers])
+}
+
+/// Returns the needs of the whole full tier.
+pub fn of_everything() -> BTreeSet<Need> {
+    let of_all_tests = NEEDS.iter().flat_map(|(_, needs)| needs.iter().copied());
+    of_all_tests.chain(of_other_platforms()).collect()
+}
+
+/// Records the needs that the machine must provide and lacks.
+pub fn require(needs: &BTreeSet<Need>, prerequisites: &mut Prerequisites) {
+    for need in needs.iter().filter(|need| !need.is_overridden()) {
+        need.check(prerequisites);
+    }
 }
 
 /// Checks what the machine must provide, and then installs the rest under the target directory.
@@ -128,14 +145,12 @@ pub fn of_other_platforms() -> impl Iterator<Item = Need> {
 /// # Errors
 /// Lists every missing prerequisite with its command, or fails if an installation fails.
 pub fn provide(needs: &BTreeSet<Need>) -> Result<Environment> {
-    let needs = needs.iter().filter(|need| !need.is_overridden());
-
     let mut prerequisites = Prerequisites::default();
-    needs.clone().for_each(|need| need.check(&mut prerequisites));
+    require(needs, &mut prerequisites);
     prerequisites.check()?;
 
     let mut environment = Environment::new();
-    for need in needs {
+    for need in needs.iter().filter(|need| !need.is_overridden()) {
         let path = need.install()?;
         environment.extend(need.variable().zip(path));
     }
@@ -173,6 +188,11 @@ impl Need {
             Micromamba if tools::find_in_path("micromamba").is_none() => {
                 "micromamba is not installed; run `conda install --channel conda-forge micromamba`"
             }
+            Self::CrossCompilers
+                if run::output(Command::new("python3").args(["-c", "import pip"])).is_err() =>
+            {
+                "pip is not installed; run `apt-get install python3-pip`"
+            }
             Debian(_) if tools::find_in_path("apt-get").is_none() => {
                 "these tests use the packages of Debian 12; run them in a Debian container"
             }
@@ -191,6 +211,7 @@ impl Need {
             Parts(names) => names.split(' ').try_for_each(install_part).map(|()| None),
             Self::ReleasedCollector => upgrade::build_newest_release().map(Some),
             Self::OptimizedCollector => build_optimized().map(Some),
+            Self::CrossCompilers => tools::install(&["release".to_owned()]).map(|()| None),
         }
     }
 }
@@ -245,9 +266,8 @@ mod tests {
         let scripts = read(".github/workflows/ci.yml") + &read(".ci/run");
         let words: BTreeSet<&str> = scripts.split([' ', '\n', ':', ',']).chain(IN_IMAGE).collect();
 
-        let of_all_tests = NEEDS.iter().flat_map(|(_, needs)| needs.iter().copied());
         let mut missing = BTreeSet::new();
-        for need in of_all_tests.chain(of_other_platforms()) {
+        for need in of_everything() {
             if let Program(_, packages) = need {
                 missing.extend(packages.split(' ').filter(|package| !words.contains(package)));
             }

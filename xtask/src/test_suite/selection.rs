@@ -188,14 +188,19 @@ impl Selection {
         self.tier == Tier::Full && self.is_whole_tier()
     }
 
+    /// Returns whether the build is limited to some packages.
+    pub fn names_packages(&self) -> bool {
+        self.has_flag("-p") || self.has_flag("--package")
+    }
+
+    fn has_flag(&self, flag: &str) -> bool {
+        self.arguments.iter().any(|argument| argument.starts_with(flag))
+    }
+
     /// Returns the arguments, with the whole workspace unless they name a package.
     pub fn cargo_arguments(&self) -> Vec<String> {
-        let selects_packages = |argument: &String| {
-            ["-p", "--package", "--workspace"].iter().any(|flag| argument.starts_with(flag))
-        };
-
         let mut arguments = self.arguments.clone();
-        if !arguments.iter().any(selects_packages) {
+        if !self.names_packages() && !self.has_flag("--workspace") {
             arguments.insert(0, "--workspace".to_owned());
         }
         arguments
