@@ -61,6 +61,8 @@ fn render(diagnosis: &Diagnosis) -> String {
         .metrics
         .iter()
         .filter(|metric| metric.result.outcome != Outcome::Sent && metric.result != diagnosis.result);
+    let is_certain = unsent.clone().all(|metric| metric.result.outcome != Outcome::Unconfirmed);
+    let heading = if is_certain { "Metrics that are not sent" } else { "Metrics that may be missing" };
     let mut unsent: Vec<String> = unsent
         .map(|metric| format!("{} ({} series): {}", metric.name, metric.series, metric.result.description()))
         .collect();
@@ -71,7 +73,7 @@ fn render(diagnosis: &Diagnosis) -> String {
 
     let others: Vec<String> = diagnosis.others.iter().map(Step::to_string).collect();
     text += &section("Example of a series", std::slice::from_ref(&diagnosis.example));
-    text += &section("Metrics that are not sent", &unsent);
+    text += &section(heading, &unsent);
     text += &section("Other targets and jobs", &others);
     text + &section("Closest matches", &diagnosis.suggestions)
 }
@@ -91,6 +93,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn unconfirmed_metrics_are_not_called_unsent() {
+        for (outcome, heading) in [("notSent", "are not sent:"), ("unconfirmed", "may be missing:")] {
+            let data = json!({
+                "result": { "text": "some series", "outcome": "partial" },
+                "metrics": [{ "name": "up", "result": { "text": "a reason", "outcome": outcome } }],
+            });
+
+            let output = render(&decode(&data).unwrap());
+
+            assert!(output.contains(heading), "{output}");
+        }
+    }
 
     #[test]
     fn control_characters_do_not_reach_the_terminal() {
