@@ -55,6 +55,31 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[test]
+fn with_fsync_a_save_ends_with_a_sync_that_is_repeated_after_a_failure() {
+    let save_within = |fsync: bool, operations: usize| {
+        let disk = FaultyDisk::new(0);
+        let mut log = Log::open(&disk.queue(), QUOTA, fsync).unwrap();
+        log.recover(&mut Losses::default()).unwrap();
+        log.append(&[(&payload(0), false)], &mut Losses::default()).unwrap();
+
+        disk.set(Fault::CrashAfter(operations));
+        (log.save(), log, disk)
+    };
+    let without_sync = (0..100).find(|&operations| save_within(false, operations).0.is_ok()).unwrap();
+    assert!(save_within(true, without_sync + 1).0.is_ok());
+
+    let (saved, mut log, disk) = save_within(true, without_sync);
+    assert!(saved.is_err() && log.is_unsaved());
+
+    disk.set(Fault::None);
+    log.save().unwrap();
+    assert!(!log.is_unsaved());
+
+    drop(log);
+    assert_eq!(read(&mut open(&disk), &mut Losses::default()), [0]);
+}
+
+#[test]
 fn read_error_is_retried_and_deletes_nothing() {
     for error in ERRORS {
         let (disk, mut losses) = (FaultyDisk::new(0), Losses::default());
