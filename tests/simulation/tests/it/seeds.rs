@@ -45,6 +45,18 @@ mod full_tier {
     fn seeds_39_to_49_keep_the_guarantees() {
         super::check(39..=49);
     }
+
+    /// `docs/development/simulation.md` describes how these seeds fail.
+    #[test]
+    #[ignore = "runs 3 whole clusters; part of the full tier"]
+    fn seeds_with_known_faults_are_reported() {
+        let fails = |seed: &u64| !super::case(*seed).run().report.passed;
+        let failed: Vec<u64> = [217, 366, 407].into_iter().filter(fails).collect();
+
+        if !failed.is_empty() {
+            testkit::outcome::known_failure(format!("the seeds {failed:?} violate a guarantee"));
+        }
+    }
 }
 
 fn check(seeds: impl IntoIterator<Item = u64>) {
