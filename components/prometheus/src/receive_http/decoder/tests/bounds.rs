@@ -102,11 +102,16 @@ fn sample_count_is_bounded() {
 #[test]
 fn total_label_count_is_bounded() {
     let names: Vec<String> = (0..20_000).map(|n| format!("n{n}")).collect();
-    let labels: Vec<(&str, &str)> =
-        names.iter().map(|name| (name.as_str(), "v")).chain([("__name__", "m")]).collect();
-    let wide = |samples: usize| request(vec![series(&labels, &vec![(1.0, NOW); samples])]);
-    assert_eq!(decode(&wide(2), Version::V1).0.unwrap().samples, 2);
-    let error = decode(&wide(512), Version::V1).0.map(|decoded| decoded.samples).unwrap_err().0;
+
+    // The runs of a longer series could repeat, and would then share a chunk that counts only once.
+    let wide_series = |metric: &String| {
+        let labels = names.iter().map(|name| (name.as_str(), "v")).chain([("__name__", metric.as_str())]);
+        series(&labels.collect::<Vec<_>>(), &[(1.0, NOW); 32])
+    };
+    let wide = |count: usize| request(names[..count].iter().map(wide_series).collect());
+
+    assert_eq!(decode(&wide(1), Version::V1).0.unwrap().samples, 32);
+    let error = decode(&wide(14), Version::V1).0.map(|decoded| decoded.samples).unwrap_err().0;
     assert!(error.contains("8388608 labels"), "{error}");
 }
 
