@@ -19,6 +19,7 @@ use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
 use hashbrown::HashMap;
 use model::flow::{Consume as _, CopyCost, Samples};
 use model::source_state::SourceId;
+use model::stale::is_stale;
 use model::{Batch, MetricType, SeriesRef};
 use otlp::{
     Kind, MetricKind, MetricWriter, Origin, Otlp, Part, RequestWriter, ResourceWriter, ScopeGroupWriter,
@@ -113,14 +114,20 @@ impl Prometheus {
     fn encode(&self, batch: &Batch) -> (Vec<u8>, usize) {
         let is_report =
             batch.iter().next().is_some_and(|(series, _, _)| report_metadata(series.metric_name()).is_some());
-        let scraped_info = if is_report { self.target_info.take(batch.source) } else { Vec::new() };
+        let has_markers = batch.values.iter().all(|value| is_stale(*value));
+        let scraped_info = match (is_report, has_markers) {
+            (true, _) => self.target_info.take(batch.source),
+            (false, true) => self.target_info.get(batch.source),
+            (false, false) => Vec::new(),
+        };
         let (assignment, mut targets) = Assignment::new(batch, &self.chunks);
 
-        if is_report {
+        if is_report || has_markers {
             for target in targets.iter_mut().filter(|target| target.info.is_empty()) {
                 target.info = TargetInfo::find(&scraped_info, target.key);
             }
-        } else if batch.live_layouts.is_none() {
+        }
+        if !is_report && batch.live_layouts.is_none() {
             let with_info = targets.iter().filter(|target| !target.info.is_empty());
             let info = with_info.map(|target| TargetInfo::new(target.key, &target.info));
             self.target_info.insert(batch.source, info.collect());
@@ -411,6 +418,29 @@ mod tests {
         Prometheus::default().convert(Batch { target: target.map(Arc::new), ..batch }, &next);
         let telemetry = collected.take().remove(0);
         to_json(Kind::Metrics, &telemetry.parts()[0].bytes)
+    }
+
+    #[test]
+    fn staleness_marker_has_the_resource_of_its_series() {
+        let layout = |series: &[&[(&str, &str)]]| {
+            let mut layout = LayoutBuilder::default();
+            for labels in series {
+                layout.push(labels.iter().copied()).unwrap();
+            }
+            Arc::new(layout.finish())
+        };
+        let scraped = layout(&[&[("__name__", "live")], &[("__name__", "target_info"), ("release", "blue")]]);
+        let batches = [
+            Batch::new(1, scraped, 5, vec![1.0, 1.0]),
+            Batch::markers(1, layout(&[&[("__name__", "vanished")]]), 5),
+            Batch::new(1, layout(&[&[("__name__", "up")]]), 5, vec![1.0]),
+        ];
+
+        let receiver = Prometheus::default();
+        for batch in batches {
+            let json = to_json(Kind::Metrics, &receiver.encode(&batch).0);
+            assert!(json.contains(r#"{"key":"release","value":{"stringValue":"blue"}}"#), "{json}");
+        }
     }
 
     #[test]

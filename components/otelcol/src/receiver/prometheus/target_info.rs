@@ -1,5 +1,5 @@
-//! Keeps the labels of `target_info` from the samples of a scrape until its report series, such as `up`,
-//! arrive in a separate batch. Both batches then have the same resource.
+//! Keeps the labels of `target_info` from the samples of a scrape until its staleness markers and its report
+//! series, such as `up`, arrive in separate batches. All batches then have the same resource.
 
 use hashbrown::HashMap;
 use parking_lot::Mutex;
@@ -10,6 +10,7 @@ const MAX_BYTES: usize = 4 << 20;
 const OVERHEAD_BYTES: usize = 128;
 
 /// The `target_info` labels of one target.
+#[derive(Clone)]
 pub(super) struct TargetInfo {
     /// Job and instance.
     key: [String; 2],
@@ -67,6 +68,10 @@ impl TargetInfoCache {
         }
         entries.bytes += bytes;
         entries.by_source.insert(source, (targets, bytes));
+    }
+
+    pub fn get(&self, source: u64) -> Vec<TargetInfo> {
+        self.0.lock().by_source.get(&source).map(|(targets, _)| targets.clone()).unwrap_or_default()
     }
 
     pub fn take(&self, source: u64) -> Vec<TargetInfo> {
