@@ -38,6 +38,8 @@ struct Gaps {
     /// A failed scrape still sends `up` and the `scrape_*` series.
     are_all_targets_down: bool,
     has_rejections: bool,
+    /// The rates span a minute, so they still show output at the start of an outage.
+    is_delivery_failing: bool,
 }
 
 /// Handles `/api/v1/cluster/overview`.
@@ -74,6 +76,7 @@ pub(crate) async fn cluster_wide(api: &Api) -> Overview {
     let gaps = Gaps {
         are_all_targets_down: are_all_targets_down(api, &problems, overview.nodes),
         has_rejections: problems.iter().any(Problem::is_rejection),
+        is_delivery_failing: problems.iter().any(|problem| problem.what == problems::DELIVERY_FAILING),
     };
 
     overview.state = overall_state(&overview);
@@ -175,6 +178,8 @@ fn describe_flow(signals: &[SignalFlow], gaps: Gaps) -> String {
     }
     if !delayed.is_empty() {
         impairments.push(format!("delivery of {} is delayed", findings::enumerate(&delayed)));
+    } else if gaps.is_delivery_failing {
+        impairments.push("delivery to a receiver is failing".to_owned());
     }
 
     if !impairments.is_empty() {

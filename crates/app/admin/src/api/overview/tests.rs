@@ -103,6 +103,10 @@ fn headline_names_every_impairment() {
         "All scrapes are failing"
     );
     assert_eq!(
+        describe_flow(&flowing, Gaps { is_delivery_failing: true, ..none }),
+        "Delivery to a receiver is failing"
+    );
+    assert_eq!(
         describe_flow(&delayed, Gaps { has_rejections: true, ..none }),
         "Some data is rejected, and delivery of logs is delayed"
     );
