@@ -135,6 +135,44 @@ otelcol.exporter.prometheus "convert" {{
     pushes.abort();
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn pushes_from_before_a_reload_do_not_count_as_sent() {
+    let port = free_port();
+    let config = |dropped: &str| {
+        format!(
+            r#"
+otelcol.receiver.otlp "in" {{
+	http {{ endpoint = "127.0.0.1:{port}" }}
+	output {{ metrics = [otelcol.processor.filter.noise.input] }}
+}}
+otelcol.processor.filter "noise" {{
+	metrics {{ metric = [`name == "{dropped}"`] }}
+	output {{ metrics = [otelcol.exporter.prometheus.convert.input] }}
+}}
+otelcol.exporter.prometheus "convert" {{
+	forward_to = [prometheus.remote_write.out.receiver]
+}}"#
+        )
+    };
+    let (cluster, server) = start(1, &config("other")).await;
+    let node = cluster.node(0).unwrap();
+
+    let pushes = tokio::spawn(async move {
+        loop {
+            push(port).await;
+            tokio::time::sleep(std::time::Duration::from_millis(500)).await;
+        }
+    });
+    explain(&node, "sessions", "Sent: 1 series of sessions from pushes").await;
+
+    let writer = WRITER.replace("SERVER", &server.address().to_string());
+    node.reconfigure(&(config("sessions") + &writer)).await.unwrap();
+
+    let text = explain(&node, "sessions", "dropped in otelcol.processor.filter.noise").await;
+    assert!(text.starts_with("Unconfirmed"), "{text}");
+    pushes.abort();
+}
+
 /// Pushes a gauge of the pod `cart-0` with OTLP, and returns whether it was accepted.
 async fn push(port: u16) -> bool {
     let attributes = [("service.name", "cart"), ("service.instance.id", "1"), ("k8s.pod.name", "cart-0")]

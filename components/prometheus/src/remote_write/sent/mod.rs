@@ -165,6 +165,11 @@ impl SentSeries {
 
     /// Returns the current series. Pushed series are recorded only for some minutes after a call.
     pub fn snapshot(&self) -> SentSnapshot {
+        self.snapshot_with_pushes_within(Duration::MAX)
+    }
+
+    /// Like [`Self::snapshot`], but without the pushed series whose last push is older than `max_age`.
+    pub fn snapshot_with_pushes_within(&self, max_age: Duration) -> SentSnapshot {
         let mut layouts = Vec::new();
         for &Latest { slot, has_timestamps, layouts: ref latest, .. } in
             self.scheduled.lock().values().map(Box::as_ref)
@@ -173,7 +178,7 @@ impl SentSeries {
             layouts.extend(alive.map(|layout| SentLayout { layout, slot: Some(slot), has_timestamps }));
         }
 
-        let (pushed, pushes_observed) = self.pushed.lock().observe();
+        let (pushed, pushes_observed) = self.pushed.lock().observe(max_age);
         layouts.push(SentLayout { layout: Arc::new(pushed), slot: None, has_timestamps: true });
         SentSnapshot { layouts, pushes_observed, endpoints: self.endpoints.lock().clone() }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use model::{Layout, SeriesRef};
-use prometheus_components::remote_write::sent::SentSnapshot;
+use prometheus_components::remote_write::sent::{SentSeries, SentSnapshot};
 use runtime::ComponentInfo;
 use serde::{Deserialize, Serialize};
 
@@ -42,7 +42,7 @@ pub(super) struct Sent {
     pub is_pushed: bool,
     /// The first pods that they name.
     pub pods: BTreeSet<String>,
-    /// Whether an application may not have pushed since the recording began.
+    /// Whether an application may not have pushed since the recording began, or since the last reload.
     pub is_recording_recent: bool,
     /// The components that keep some pushes from the writers.
     pub dropping: Vec<DroppingComponent>,
@@ -117,9 +117,16 @@ type SelectedSeries<'a> = (SeriesRef<'a>, Vec<&'a str>);
 
 impl WriterSearch<'_> {
     pub fn run(&self, rejections: Vec<Rejection>) -> Sent {
+        // Earlier pushes may have passed through rules that no longer apply.
+        let loaded_at = self.api.controller.loads().borrow().finished_at;
+        let since_load = loaded_at.map_or(Duration::MAX, |time| time.elapsed().unwrap_or_default());
+
         let writers = self.api.cardinality.writers.writers();
-        let snapshots: Vec<(&str, SentSnapshot)> =
-            writers.iter().map(|(id, writer)| (id.as_str(), writer.snapshot())).collect();
+        let max_age = since_load.min(MIN_OBSERVATION);
+        let snapshots: Vec<(&str, SentSnapshot)> = writers
+            .iter()
+            .map(|(id, writer)| (id.as_str(), writer.snapshot_with_pushes_within(max_age)))
+            .collect();
 
         let mut sent =
             Sent { dropping: drops::dropping_components(self.api, self.components), ..Sent::default() };
@@ -134,9 +141,14 @@ impl WriterSearch<'_> {
         }
 
         let observed = snapshots.iter().filter_map(|(_, snapshot)| snapshot.pushes_observed).min();
-        if observed.is_some_and(|time| time < MIN_OBSERVATION) {
+        if observed.is_some_and(|time| time.min(since_load) < MIN_OBSERVATION) {
             sent.is_recording_recent = true;
             sent.gaps.add(recent_recording());
+        } else if observed.is_some()
+            && !sent.is_pushed
+            && writers.values().any(|writer| self.was_pushed_within(writer, since_load))
+        {
+            sent.gaps.add(earlier_push());
         }
         if observed.is_some() {
             sent.gaps.merge(survey::lost_nodes(self.api));
@@ -147,6 +159,14 @@ impl WriterSearch<'_> {
             sent.diagnoses.push(diagnosis);
         }
         sent
+    }
+
+    /// Whether the writer has received a push with a matching series within `max_age`.
+    fn was_pushed_within(&self, writer: &SentSeries, max_age: Duration) -> bool {
+        let mut snapshot = writer.snapshot_with_pushes_within(max_age);
+        snapshot.layouts.retain(|input| input.slot.is_none());
+
+        self.select("", &snapshot, self.metric, &mut BTreeMap::new(), &mut Sent::default()) > 0
     }
 
     /// Adds the matching series of one writer to `selected`, by their hash, and returns their number.
@@ -264,6 +284,14 @@ pub(super) fn recent_recording() -> Step {
     let remedy = format!("Repeat the command in {} s.", MIN_OBSERVATION.as_secs());
 
     Step::new(Stage::Forwarding, Outcome::Unconfirmed, text).with_remedy(remedy)
+}
+
+/// Reports an application that has stopped pushing, or that pushes rarely.
+fn earlier_push() -> Step {
+    let text = format!("matching series were pushed more than {} s ago", MIN_OBSERVATION.as_secs());
+
+    Step::new(Stage::Source, Outcome::Unconfirmed, text)
+        .with_remedy("Check that the application runs, or repeat the command after its next push.")
 }
 
 /// Reports that a node has not searched all of its series.
