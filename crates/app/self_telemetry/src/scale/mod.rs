@@ -22,7 +22,8 @@ use series_memory::SeriesMemory;
 const BASE_BYTES: f64 = 100.0 * 1_048_576.0;
 /// About twice the anonymous memory of a series in the `kubernetes` benchmark (docs/performance.md).
 const SERIES_BYTES: f64 = 320.0;
-/// The CPU seconds budgeted per sample: 1.7 times its cost in that benchmark, at an interval of 10 s.
+/// The CPU seconds budgeted per sample: 3.3 times its cost in that benchmark, at an interval of 10 s. An
+/// older processor needs about twice the time.
 const SAMPLE_SECONDS: f64 = 1.0 / 350_000.0;
 /// Below this load, a node's targets are not the cause of its memory pressure. Every node keeps the list of
 /// all targets, for example, so more nodes would not relieve it.
