@@ -1,6 +1,7 @@
 //! The memory of a consumer. These tests control the memory budget and measure the process, so they have
 //! their own, and run one after the other.
 
+#![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 #[allow(dead_code)] // shared with the other tests
