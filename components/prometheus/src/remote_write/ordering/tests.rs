@@ -1,4 +1,4 @@
-//! Real queues on an in-memory cluster, with a receiver that records the order of arrival.
+//! Real queues on an in-memory cluster in virtual time, with a receiver that records the order of arrival.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -10,6 +10,7 @@ use proto::prometheus::WriteRequest;
 use remote_write::{Activity, Metrics, Post, PostError};
 use syntax::Scope;
 use tempfile::TempDir;
+use wall_clock::VirtualOrigin;
 
 use super::*;
 use crate::remote_write::{Arguments, config};
@@ -60,6 +61,8 @@ struct TestCluster {
 
 impl TestCluster {
     fn new(wait: Duration) -> Self {
+        VirtualOrigin { instant: Instant::now(), time: wall_clock::now() }.install();
+
         Self {
             network: Network::new(),
             storage: tempfile::tempdir().unwrap(),
@@ -204,7 +207,7 @@ async fn wait_until_awaited(nodes: &TestCluster, number: u8, peer: &str) {
     wait_until(|| std::fs::read_to_string(&file).is_ok_and(|names| names.contains(peer))).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn target_moving_during_outage_arrives_in_order() {
     let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
@@ -220,7 +223,7 @@ async fn target_moving_during_outage_arrives_in_order() {
     wait_until(|| !nodes.directory(2).join("peers").exists()).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn backlog_of_restarted_node_arrives_first() {
     let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
@@ -246,7 +249,7 @@ async fn backlog_of_restarted_node_arrives_first() {
     nodes.assert_received(&[1, 2, 3, 4]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_with_a_new_url_waits_for_a_lost_node_with_the_old_one() {
     let mut nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
@@ -264,7 +267,7 @@ async fn node_with_a_new_url_waits_for_a_lost_node_with_the_old_one() {
     nodes.assert_received(&[1, 2, 3]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lost_node_without_a_backlog_is_not_awaited() {
     let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], true).await;
@@ -278,7 +281,7 @@ async fn lost_node_without_a_backlog_is_not_awaited() {
     nodes.assert_received(&[1, 2]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_that_crashes_right_after_a_transfer_is_awaited() {
     let nodes = TestCluster::new(FOREVER);
     let sender = nodes.start(1, &[], true).await;
@@ -308,7 +311,7 @@ async fn node_that_crashes_right_after_a_transfer_is_awaited() {
     assert!(sender.cluster.lost_nodes()[0].backlogs.may_include(QueueId::new("x", "e"), &[]));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_with_a_working_url_stops_waiting_for_one_with_a_failing_url() {
     let mut nodes = TestCluster::new(Duration::from_millis(300));
     let a = nodes.start(1, &[], false).await;
@@ -321,7 +324,7 @@ async fn node_with_a_working_url_stops_waiting_for_one_with_a_failing_url() {
     nodes.assert_received(&[2]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn new_samples_are_sent_if_lost_node_does_not_return() {
     let nodes = TestCluster::new(Duration::from_millis(300));
     let a = nodes.start(1, &[], false).await;
@@ -332,7 +335,7 @@ async fn new_samples_are_sent_if_lost_node_does_not_return() {
     nodes.assert_received(&[2]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_leaving_with_disk_backlog_is_awaited() {
     let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
@@ -354,7 +357,7 @@ async fn node_leaving_with_disk_backlog_is_awaited() {
     nodes.assert_received(&[100, 1, 2]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn first_node_after_full_restart_waits_for_previous_peers() {
     let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
@@ -373,7 +376,7 @@ async fn first_node_after_full_restart_waits_for_previous_peers() {
     nodes.assert_received(&[100, 1, 2]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn reload_keeps_holds_with_and_without_samples() {
     // A new URL gives an unnamed endpoint a new name.
     for (before_reload, new_name) in [(&[2][..], "e"), (&[], "e"), (&[], "renamed")] {
@@ -393,7 +396,7 @@ async fn reload_keeps_holds_with_and_without_samples() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn viewer_delivers_the_backlog_that_its_peers_wait_for() {
     let mut nodes = TestCluster::new(FOREVER);
     let participant = nodes.start(1, &[], true).await;
@@ -409,7 +412,7 @@ async fn viewer_delivers_the_backlog_that_its_peers_wait_for() {
     assert_eq!(viewer.registration.peers.own_state(), State::Viewer);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_the_targets_of_its_backlog_wait_for_a_lost_node() {
     let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
@@ -436,7 +439,7 @@ async fn only_the_targets_of_its_backlog_wait_for_a_lost_node() {
     nodes.assert_received(&[100, 200, 1, 2]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_that_returns_without_opening_its_queue_is_still_awaited() {
     let nodes = TestCluster::new(FOREVER);
     let a = nodes.start(1, &[], false).await;
@@ -463,7 +466,7 @@ async fn node_that_returns_without_opening_its_queue_is_still_awaited() {
     nodes.assert_received(&[100, 200, 1, 2]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn handed_over_target_waits_for_an_unknown_backlog_only_if_its_previous_owner_does() {
     let nodes = TestCluster::new(FOREVER);
     let targets = Vec::from_iter(100..140);
@@ -493,7 +496,7 @@ async fn handed_over_target_waits_for_an_unknown_backlog_only_if_its_previous_ow
     assert_eq!(waiting, [TARGET, from_lost_node]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn handed_over_target_waits_for_a_silent_member_only_if_its_previous_owner_does() {
     let nodes = TestCluster::new(FOREVER);
     let targets = Vec::from_iter(100..140);
@@ -529,7 +532,7 @@ async fn handed_over_target_waits_for_a_silent_member_only_if_its_previous_owner
 }
 
 /// An endpoint restarts after it has transferred its backlog, possibly to a member that is silent now.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn handover_before_a_restart_of_the_endpoint_ends_no_wait() {
     let nodes = TestCluster::new(FOREVER);
     let targets = Vec::from_iter(100..140);
@@ -554,7 +557,7 @@ async fn handover_before_a_restart_of_the_endpoint_ends_no_wait() {
     assert!(cleared.is_empty(), "{cleared:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_that_has_transferred_its_backlog_is_not_awaited_until_it_leaves() {
     let nodes = TestCluster::new(FOREVER);
     let Node { cluster, delivery, registration, .. } = nodes.start(1, &[], false).await;
@@ -574,7 +577,7 @@ async fn node_that_has_transferred_its_backlog_is_not_awaited_until_it_leaves() 
     assert_eq!(staying.cluster.peers().len(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn handover_before_a_partition_has_healed_ends_no_wait() {
     let nodes = TestCluster::new(FOREVER);
     let targets = Vec::from_iter(100..140);
@@ -619,7 +622,7 @@ impl scrape::TargetSource for UnsharedTarget {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unclustered_target_waits_only_for_a_peer_that_has_adopted_samples() {
     let nodes = TestCluster::new(FOREVER);
     let peer = nodes.start(1, &[], true).await;
@@ -644,7 +647,7 @@ async fn unclustered_target_waits_only_for_a_peer_that_has_adopted_samples() {
     nodes.assert_received(&[100, 1, 101, 102]).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn node_that_waits_for_a_backlog_is_behind_before_its_samples_are_overdue() {
     let mut nodes = TestCluster::new(FOREVER);
     nodes.deadline = FOREVER;
