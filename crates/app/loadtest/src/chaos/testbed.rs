@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::{Backend, Change};
 use crate::aggregation::AggregateCheck;
+use crate::history::DiscoveryUpdate;
 use crate::targets::Scrape;
 
 /// The reason why a step could not be performed. It ends the run.
@@ -68,6 +69,11 @@ pub trait Testbed: Send + Sync {
 
     /// Returns all scrapes that a target has served, oldest first.
     fn scrapes(&self, target: usize) -> Vec<Scrape>;
+
+    /// Returns when each node has discovered which targets, oldest first, or nothing if that is not observed.
+    fn discovery_updates(&self) -> Vec<DiscoveryUpdate> {
+        Vec::new()
+    }
 
     /// Makes discovery list these targets. The others keep responding.
     fn list_targets(&self, targets: Range<usize>);

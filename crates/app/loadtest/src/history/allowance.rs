@@ -20,6 +20,8 @@ const FREEZE_MS: i64 = 2_500;
 const VOTER_REMOVAL_MS: i64 = 9_000;
 /// A CPU wait of this length within twice that time can delay partials beyond the output of their window.
 const LATE_PARTIALS_MS: i64 = 1_000;
+/// The time until a node has applied a discovery update, and its peers know of that.
+const UPDATE_LAG_MS: i64 = 1_000;
 
 /// Why a deviation is not a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
@@ -250,10 +252,18 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         .filter(|scrape| scrape.at_ms >= pending.from_ms - history.interval_ms / 2);
     let was_owner = |node: &str| last_scrapes.clone().any(|scrape| scrape.client == node);
 
+    // A removed target moves to the node that lists it longest, which need not scrape it.
+    let dropped_by_owners = last_scrapes.clone().map(|scrape| history.dropped_ms(&scrape.client, target));
+    let released_ms = dropped_by_owners.min().flatten();
+    let may_have_outlasted_owner = |node: &str| {
+        let times = history.dropped_ms(node, target).zip(released_ms);
+        times.is_none_or(|(dropped_ms, released_ms)| dropped_ms + UPDATE_LAG_MS >= released_ms)
+    };
+
     let allowed_by = |kill: &Kill| {
         let until_kill = TimeRange::new(pending.from_ms, kill.span.to_ms);
-        // A removed target moves to the node that lists it longest, which need not scrape it.
-        let may_have_listed_it = history.is_removed(target, kill.span.to_ms);
+        let may_have_listed_it =
+            history.is_removed(target, kill.span.to_ms) && may_have_outlasted_owner(&kill.node);
         let may_have_inherited = may_have_listed_it
             || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS
             || history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
@@ -271,7 +281,9 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         (kill.storage_lost && had_backlog).then_some(Allowance::StorageLost)
     };
 
-    let is_split = history.partitions.iter().any(|partition| partition.span.overlaps(pending));
+    let is_split = history.partitions.iter().any(|ImpairedNode { node, span }| {
+        span.overlaps(pending) && (was_owner(node) || may_have_outlasted_owner(node))
+    });
     history.kills.iter().filter_map(allowed_by).min().or(is_split.then_some(Allowance::Partition))
 }
 

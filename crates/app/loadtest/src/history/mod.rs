@@ -8,6 +8,7 @@ mod settings;
 mod verify;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use model::stale::STALE_NAN_BITS;
@@ -78,6 +79,17 @@ pub struct Listing {
     pub at_ms: i64,
     /// The numbers of the targets.
     pub targets: Vec<usize>,
+}
+
+/// A change of the targets that one node has discovered.
+#[derive(Clone, Debug)]
+pub struct DiscoveryUpdate {
+    /// The node's name.
+    pub node: String,
+    /// When its discovery exported the targets.
+    pub at_ms: i64,
+    /// The numbers of the targets.
+    pub targets: Range<usize>,
 }
 
 /// A SIGKILL.
@@ -217,6 +229,8 @@ pub struct History {
     pub denials: Vec<ImpairedNode>,
     /// The times in which discovery was slow, or failed on a node.
     pub discovery_faults: Vec<TimeRange>,
+    /// In order of time. Empty if the run cannot observe them.
+    pub discovery_updates: Vec<DiscoveryUpdate>,
     /// The times in which a documented procedure stopped all scraping.
     pub downtimes: Vec<TimeRange>,
     /// When discovery began to list a target, for those that were added during the run.
@@ -259,6 +273,15 @@ impl History {
 
     fn is_removed(&self, target: usize, at_ms: i64) -> bool {
         self.removed_ms.get(&target).is_some_and(|removed_ms| *removed_ms <= at_ms)
+    }
+
+    /// Returns when a node's discovery dropped a removed target, if that was observed.
+    fn dropped_ms(&self, node: &str, target: usize) -> Option<i64> {
+        let mut updates = self.discovery_updates.iter().filter(|update| update.node == node);
+
+        updates
+            .find(|update| self.is_removed(target, update.at_ms) && !update.targets.contains(&target))
+            .map(|update| update.at_ms)
     }
 
     /// How long the load test and the selected nodes waited for a CPU, in total.

@@ -6,11 +6,13 @@ use std::time::Duration;
 use component::discovery::Exports;
 use component::{BuildError, Component, Context, RunError, Setup, WorkOutcome};
 use loadtest::chaos::Fault;
+use loadtest::history::DiscoveryUpdate;
 use syntax::Block;
 use tokio::time::sleep;
 
 use super::surroundings::Uplink;
 use super::targets;
+use crate::virtual_time::now_ms;
 
 /// Each node polls on its own, so the nodes disagree about a change for up to this long.
 pub const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -48,6 +50,10 @@ impl Component for Discovery {
 
             let listed = surroundings.listed.lock().clone();
             if exported.replace(listed.clone()).as_ref() != Some(&listed) {
+                let update =
+                    DiscoveryUpdate { node: node.to_string(), at_ms: now_ms(), targets: listed.clone() };
+                surroundings.discovery_updates.lock().push(update);
+
                 context.export(Exports { targets: Vec::from_iter(listed.map(targets::discovered)).into() });
             }
             context.setup().health().healthy("discovered the targets");

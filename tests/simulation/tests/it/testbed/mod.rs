@@ -23,7 +23,7 @@ use futures_util::future::try_join_all;
 use loadtest::aggregation::AggregateCheck;
 use loadtest::chaos::{Backend, Change, Fault, NodeNumber, Schedule, StepError, Testbed};
 use loadtest::clock::millis;
-use loadtest::history::Settings;
+use loadtest::history::{DiscoveryUpdate, Settings};
 use loadtest::loss_model::SILENT_DETECTION_MS;
 use loadtest::receiver::Endpoint;
 use loadtest::targets::Scrape;
@@ -125,6 +125,7 @@ impl SimulatedCluster {
         let surroundings = Arc::new(Surroundings {
             options,
             listed: Mutex::new(0..options.targets),
+            discovery_updates: Mutex::default(),
             scrapes: Mutex::default(),
             receiver: if options.traffic {
                 Endpoint::new(totals.clone())
@@ -275,6 +276,10 @@ impl Testbed for SimulatedCluster {
 
     fn scrapes(&self, target: usize) -> Vec<Scrape> {
         self.surroundings.scrapes.lock().get(&target).cloned().unwrap_or_default()
+    }
+
+    fn discovery_updates(&self) -> Vec<DiscoveryUpdate> {
+        self.surroundings.discovery_updates.lock().clone()
     }
 
     fn list_targets(&self, targets: Range<usize>) {

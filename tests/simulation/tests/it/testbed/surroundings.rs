@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use loadtest::chaos::{Fault, NodeNumber};
+use loadtest::history::DiscoveryUpdate;
 use loadtest::receiver::Endpoint;
 use loadtest::targets::Scrape;
 use parking_lot::Mutex;
@@ -18,6 +19,8 @@ pub struct Surroundings {
     pub options: Options,
     /// The targets that discovery lists.
     pub listed: Mutex<Range<usize>>,
+    /// When each node has learned of them.
+    pub discovery_updates: Mutex<Vec<DiscoveryUpdate>>,
     /// The scrapes that each target has served.
     pub scrapes: Mutex<BTreeMap<usize, Vec<Scrape>>>,
     pub receiver: Endpoint,

@@ -99,8 +99,9 @@ impl<T: Testbed> Driver<T> {
         // The writes are read first, so that the scrape of each one is in the targets' logs.
         let (writes, bad_requests) = self.testbed.backend().recorded();
         let scrapes = (0..self.listed().end).map(|target| self.testbed.scrapes(target)).collect();
+        let discovery_updates = self.testbed.discovery_updates();
 
-        History { writes, bad_requests, scrapes, ..self.history.lock().clone() }
+        History { writes, bad_requests, scrapes, discovery_updates, ..self.history.lock().clone() }
     }
 
     /// Returns all events, scrapes, deliveries and CPU waits in chronological order, one per line.

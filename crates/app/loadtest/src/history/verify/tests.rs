@@ -4,7 +4,9 @@ use model::stale::STALE_NAN_BITS;
 
 use super::*;
 use crate::aggregation::Setup;
-use crate::history::{BadRequest, GracefulStop, ImpairedNode, Kill, Listing, Settings, Stall, late_samples};
+use crate::history::{
+    BadRequest, DiscoveryUpdate, GracefulStop, ImpairedNode, Kill, Listing, Settings, Stall, late_samples,
+};
 
 const INTERVAL: i64 = 1_000;
 const SLOTS: i64 = 30;
@@ -113,6 +115,19 @@ impl HistoryBuilder {
         for metric in marked {
             self.write(*metric, slot_start_ms(slot), f64::from_bits(STALE_NAN_BITS), slot_start_ms(slot + 2));
         }
+        self
+    }
+
+    /// Lets a node's discovery drop the target.
+    fn drop_on(mut self, node: &str, slot: i64) -> Self {
+        let update = DiscoveryUpdate { node: node.to_owned(), at_ms: slot_start_ms(slot), targets: 1..2 };
+        self.0.discovery_updates.push(update);
+        self
+    }
+
+    fn cut_off(mut self, node: &str, slots: std::ops::Range<i64>) -> Self {
+        let span = TimeRange::new(slot_start_ms(slots.start), slot_start_ms(slots.end));
+        self.0.partitions.push(ImpairedNode { node: node.to_owned(), span });
         self
     }
 
@@ -461,6 +476,33 @@ fn only_a_crash_of_a_possible_owner_before_markers_are_due_excuses_them() {
     unmarked().kill("a", 11, false).expect(&[], &[(Allowance::Unsynced, 1)]);
     for run in [unmarked().stop("a", 10), unmarked().kill("b", 9, true), unmarked().kill("a", 23, true)] {
         run.expect(&[ViolationKind::StalenessMarker], &[]);
+    }
+}
+
+/// The nodes drop the target in the order "early", "owner" and "late". Only the last one can inherit it.
+fn unmarked_after_staggered_removal() -> HistoryBuilder {
+    let run = HistoryBuilder::new().scrape("owner", 0..12).remove(10, &[]);
+
+    run.drop_on("early", 10).drop_on("owner", 12).drop_on("late", 14)
+}
+
+#[test]
+fn crash_of_a_node_that_dropped_the_target_before_its_owner_excuses_no_marker() {
+    let after_crash_of = |node| unmarked_after_staggered_removal().kill(node, 15, false);
+
+    after_crash_of("early").expect(&[ViolationKind::StalenessMarker], &[]);
+    for node in ["owner", "late", "unobserved"] {
+        after_crash_of(node).expect(&[], &[(Allowance::Unsynced, 1)]);
+    }
+}
+
+#[test]
+fn partition_excuses_markers_only_if_it_cut_off_a_possible_owner() {
+    let with_partition = |node, slots| unmarked_after_staggered_removal().cut_off(node, slots);
+
+    with_partition("early", 13..16).expect(&[ViolationKind::StalenessMarker], &[]);
+    for node in ["owner", "late", "unobserved"] {
+        with_partition(node, 13..16).expect(&[], &[(Allowance::Partition, 1)]);
     }
 }
 
