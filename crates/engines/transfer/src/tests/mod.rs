@@ -1,5 +1,7 @@
 //! Which payloads other nodes get, and in which order, with mock peers in virtual time.
 
+mod lost_responses;
+
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
