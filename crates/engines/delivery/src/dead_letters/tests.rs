@@ -176,3 +176,40 @@ async fn store_counts_disk_faults_and_recovers() {
     assert_eq!(take_all(&store).await, [4]);
     assert_eq!(store.state.dropped(DropReason::Disk), 4);
 }
+
+/// Returns the samples of the dead-letter metrics in the text format, without their common prefix.
+fn exposed(metrics: &prometheus::Registry) -> Vec<String> {
+    let text = prometheus::TextEncoder::new().encode_to_string(&metrics.gather()).unwrap();
+
+    text.lines().filter_map(|line| line.strip_prefix("collector_dead_letter_")).map(str::to_owned).collect()
+}
+
+#[tokio::test]
+async fn metrics_report_stored_and_dropped_items_while_the_endpoint_exists() {
+    const LABELS: &str = r#"component_id="loki.write.default",endpoint="main""#;
+    let (queues, metrics) = (DeadLetterRegistry::default(), prometheus::Registry::new());
+    queues.register_metrics(&metrics).unwrap();
+
+    let fixture = Fixture::new();
+    let store = fixture.store();
+    let id = EndpointId { component: "loki.write.default".into(), endpoint: "main".into() };
+    queues.register(id, &store.state);
+
+    let mut all = letters(0..3);
+    all[0].note.time -= MAX_AGE.as_millis() as i64 + 1;
+    store.append(all).await;
+    store.seal().await.unwrap();
+
+    let expected = [
+        format!("bytes{{{LABELS}}} {}", fixture.bytes_on_disk()),
+        format!(r#"dropped_total{{{LABELS},reason="age"}} 1"#),
+        format!(r#"dropped_total{{{LABELS},reason="disk"}} 0"#),
+        format!(r#"dropped_total{{{LABELS},reason="size"}} 0"#),
+        format!("items{{{LABELS}}} 2"),
+    ];
+    assert_eq!(exposed(&metrics), expected);
+    assert_eq!(exposed(&metrics), expected, "a scrape must not add to the counters");
+
+    drop(store);
+    assert_eq!(exposed(&metrics), Vec::<String>::new());
+}

@@ -38,6 +38,13 @@ fn failing_for(tenant: &'static str, status: u16) -> impl FnMut(&Items) -> Respo
     move |request| respond(if request.tenant == tenant { status } else { 200 })
 }
 
+/// Breaks the connection once this many `rows` of a request have arrived.
+fn interrupting_after(rows: usize) -> impl FnMut(&Items) -> Response + Send {
+    let reset = Response::new(Outcome::Interrupted(rows), 0, "connection reset".to_owned());
+
+    move |request| if request.ids.len() > rows { reset.clone() } else { respond(200) }
+}
+
 #[tokio::test(start_paused = true)]
 async fn rejected_request_is_split_until_only_invalid_row_is_dropped() {
     let harness = Harness::start(|_| {}, failing_on(1234, 400));
@@ -260,11 +267,7 @@ async fn valid_rows_do_not_wait_behind_a_flood_of_invalid_ones() {
 
 #[tokio::test(start_paused = true)]
 async fn interrupted_request_continues_after_the_rows_that_arrived() {
-    let script = |request: &Items| match request.ids.len() {
-        ..=70 => respond(200),
-        _ => Response::new(Outcome::Interrupted(70), 0, "connection reset".to_owned()),
-    };
-    let harness = Harness::start(|_| {}, script);
+    let harness = Harness::start(|_| {}, interrupting_after(70));
 
     (0..6).for_each(|payload| harness.send(Items::new("", payload * 50..(payload + 1) * 50)));
     sleep(MINUTE).await;

@@ -5,7 +5,7 @@ use wall_clock::VirtualOrigin;
 
 use super::comparisons::{SENDERS, assert_stored_in_order, failing_for_senders, ids, push};
 use super::mock::{Harness, IDS_PER_STREAM, Items, respond};
-use super::{HOUR, MINUTE};
+use super::{HOUR, MINUTE, interrupting_after};
 use crate::{Outcome, Response};
 
 const PUSHES: u32 = 60;
@@ -103,4 +103,24 @@ async fn overtaken_samples_are_sent_once_and_stay_for_a_replay() {
     let summary = harness.endpoint().dead_letters().summary();
     assert_eq!((harness.requests(), summary.items() as usize), (requests, 2 * ids(0, 0..PUSHES).len()));
     assert_eq!(summary.groups()[0].reason, "status 400: out of order sample");
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_continue_after_the_rows_of_an_interrupted_request() {
+    let harness = after_partial_outage("oops").await;
+    harness.set_script(interrupting_after(70));
+    sleep(10 * MINUTE).await;
+
+    assert_stored_in_order(&harness, 0..SENDERS, PUSHES);
+    assert_eq!(dead_letters(&harness), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retries_shrink_to_the_size_limit_of_the_receiver() {
+    let harness = after_partial_outage("oops").await;
+    harness.set_script(|request| respond(if request.ids.len() > 200 { 413 } else { 200 }));
+    sleep(10 * MINUTE).await;
+
+    assert_stored_in_order(&harness, 0..SENDERS, PUSHES);
+    assert_eq!(dead_letters(&harness), 0);
 }

@@ -100,3 +100,12 @@ async fn denied_tenant_does_not_block_the_replay_of_others() {
     assert_eq!((report.delivered, report.rejected.items()), (500, 500));
     assert_eq!(report.rejected.groups()[0].tenant.as_deref(), Some("expired"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn interrupted_request_of_a_replay_delivers_and_counts_each_row_once() {
+    let harness = with_dead_letters(&[""]).await;
+    harness.set_script(interrupting_after(70));
+
+    assert_eq!(replay(&harness).await, ReplayReport { delivered: 1000, ..ReplayReport::default() });
+    assert_eq!((harness.stored(), items(&harness)), (Vec::from_iter(0..1000), 0));
+}
