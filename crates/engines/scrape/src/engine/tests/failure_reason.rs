@@ -1,6 +1,8 @@
 //! Tests the series that reports why a target is down.
 
 use super::*;
+use crate::failure_reason::{FailureReason, FailureSeries};
+use crate::series::Rules;
 
 fn reporting() -> Config {
     Config { report_failure_reason: true, ..config() }
@@ -76,4 +78,56 @@ async fn reason_survives_a_reload_until_it_is_disabled() {
         harness.take_samples(),
         ["scrape_failure_reason reason=http_status @22.5 stale", "up @22.5 0"]
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn reason_label_of_the_target_becomes_exported_reason() {
+    let harness = Harness::new(reporting(), |_| MockResponse::Status(500));
+    harness.engine.set_targets(vec![[("__address__", "t"), ("reason", "canary")].into_iter().collect()]);
+
+    harness.advance_to(3.0).await;
+
+    let expected =
+        ["scrape_failure_reason exported_reason=canary reason=http_status @2.5 1", "up reason=canary @2.5 0"];
+    assert_eq!(harness.take_samples()[..2], expected);
+}
+
+#[tokio::test(start_paused = true)]
+async fn exceeded_limits_have_the_reason_limit() {
+    for (name, config) in [
+        ("target_limit", Config { target_limit: 1, ..reporting() }),
+        ("body_size_limit", Config { body_size_limit: 4, ..reporting() }),
+        ("sample_limit", Config { rules: Rules { sample_limit: 1, ..Rules::default() }, ..reporting() }),
+        ("label_limit", Config { rules: Rules { label_limit: 4, ..Rules::default() }, ..reporting() }),
+    ] {
+        let harness = Harness::new(config, |_| respond("a 1\nb{x=\"1\",y=\"2\"} 1\n"));
+        harness.engine.set_targets(vec![target("t"), target("u")]);
+
+        harness.advance_to(3.0).await;
+
+        let expected = ["scrape_failure_reason reason=limit @2.5 1", "up @2.5 0"];
+        assert_eq!(harness.take_samples(), expected.repeat(2), "{name}");
+    }
+}
+
+#[tokio::test]
+async fn failed_requests_have_the_reason_of_their_cause() {
+    let server = testkit::server::Server::start(|_| testkit::server::build_response(200, "")).await;
+    let dir = tempfile::tempdir().unwrap();
+    let missing_token = net::HttpClientConfig {
+        bearer_token_file: dir.path().join("token").display().to_string(),
+        ..net::HttpClientConfig::default()
+    };
+
+    // The server has no TLS, so a handshake fails.
+    for (scheme, client, expected) in
+        [("http", missing_token, "configuration"), ("https", net::HttpClientConfig::default(), "tls")]
+    {
+        let client = net::Client::new(&client, net::ClientOptions::default()).unwrap();
+        let request = Request::get(format!("{scheme}://{}/", server.address())).body(Full::default());
+        let error = Transport::send(&client, request.unwrap()).await.err().unwrap();
+
+        let series = FailureSeries::new(FailureReason::of(&error.into()), &target("t"));
+        assert_eq!(series.layout.iter().next().unwrap().get("reason"), Some(expected));
+    }
 }

@@ -77,6 +77,19 @@ fn classic_histogram_is_admitted_as_a_whole() {
 }
 
 #[test]
+fn histogram_after_a_large_metric_is_not_admitted_in_part() {
+    // Each histogram has seven series, so neither fits. The scrape stores only some buckets of the second.
+    let histogram = |id: u32| {
+        let buckets =
+            ["1", "2", "3", "4", "+Inf"].map(|le| format!("h_bucket{{id=\"{id}\",le=\"{le}\"}} 1\n"));
+        format!("{}h_sum{{id=\"{id}\"}} 1\nh_count{{id=\"{id}\"}} 1\n", buckets.concat())
+    };
+    let body = [page(&[("flood", 50)]), histogram(1), histogram(2)].concat();
+
+    assert_eq!(admitted(&mut limited(6, 0), &body), ["flood"; 6].join(" "));
+}
+
+#[test]
 fn hourly_limit_exempts_the_first_scrape_and_resets() {
     let mut target = limited(0, 1);
     assert_eq!(admitted(&mut target, "a 1\nb 1\n"), "a b");
