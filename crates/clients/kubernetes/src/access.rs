@@ -166,4 +166,44 @@ mod tests {
         assert_eq!(Path::new(&client.tls_config.ca_file), root.path().join("a/ca"));
         assert_eq!(Path::new(&client.bearer_token_file), root.path().join("b/token"));
     }
+
+    #[test]
+    fn pod_uses_the_in_cluster_server_with_its_service_account() {
+        let account = tempfile::tempdir().unwrap();
+        std::fs::write(account.path().join("namespace"), "monitoring\n").unwrap();
+
+        for (host, expected) in
+            [("10.96.0.1", "https://10.96.0.1:6443/"), ("fd00::1", "https://[fd00::1]:6443/")]
+        {
+            let variables = [("KUBERNETES_SERVICE_HOST", host), ("KUBERNETES_SERVICE_PORT", "6443")];
+            let environment = Environment::from_pairs(variables);
+            let env = HostEnvironment { environment, service_account: account.path().to_owned() };
+
+            let Server { url, client, .. } = Access::detect(&env).server(&env).unwrap();
+
+            assert_eq!(url.as_str(), expected);
+            assert_eq!(Path::new(&client.bearer_token_file), account.path().join("token"));
+            assert_eq!(Path::new(&client.tls_config.ca_file), account.path().join("ca.crt"));
+            assert_eq!(env.namespace().unwrap(), "monitoring");
+        }
+    }
+
+    #[test]
+    fn kubeconfig_variable_precedes_the_home_directory() {
+        let home = tempfile::tempdir().unwrap();
+        let default = home.path().join(".kube/config");
+        let named = home.path().join("named");
+        std::fs::create_dir(home.path().join(".kube")).unwrap();
+        std::fs::write(&default, "").unwrap();
+        std::fs::write(&named, "").unwrap();
+
+        let detect = |kubeconfig: &str| {
+            let variables = [("HOME", home.path().to_str().unwrap()), ("KUBECONFIG", kubeconfig)];
+            let environment = Environment::from_pairs(variables);
+            Access::detect(&HostEnvironment { environment, service_account: PathBuf::new() })
+        };
+
+        assert_eq!(detect(named.to_str().unwrap()), Access::Kubeconfig(named));
+        assert_eq!(detect(""), Access::Kubeconfig(default));
+    }
 }

@@ -270,6 +270,26 @@ mod tests {
     }
 
     #[test]
+    fn match_expressions_become_kubernetes_selectors() {
+        let values = ["a".to_owned(), "b".to_owned()];
+        let selector = |operator: &str, values: &[String]| {
+            Requirement::new("app", operator, values).ok().map(|requirement| requirement.to_string())
+        };
+
+        for (operator, expected) in [("In", "app in (a,b)"), ("NotIn", "app notin (a,b)")] {
+            assert_eq!(selector(operator, &values).as_deref(), Some(expected));
+            assert_eq!(selector(operator, &[]), None, "{operator} requires values");
+        }
+
+        for (operator, expected) in [("Exists", "app"), ("DoesNotExist", "!app")] {
+            assert_eq!(selector(operator, &[]).as_deref(), Some(expected));
+            assert_eq!(selector(operator, &values), None, "{operator} allows no values");
+        }
+
+        assert_eq!(selector("Equals", &values), None);
+    }
+
+    #[test]
     fn syntax_errors_name_invalid_part() {
         for (selector, part) in [
             ("app=a b", "expected \",\" before \"b\""),
