@@ -206,6 +206,7 @@ pub fn filters(configured: &[Filter]) -> BTreeMap<String, Vec<String>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::test_support::{arguments, mock_service};
     use serde_json::json;
 
     #[test]
@@ -247,5 +248,42 @@ mod tests {
         let addresses: Vec<_> = targets.iter().map(|target| target.get("__address__").unwrap()).collect();
         assert_eq!(addresses, ["[fd00::2]:80", "172.18.0.2:80"]);
         assert_eq!(targets[0].get("__meta_docker_network_ip"), Some("fd00::2"));
+    }
+
+    #[tokio::test]
+    async fn refresh_sends_the_filters_to_the_engine() {
+        let server = mock_service(|path| {
+            if !path.contains("/containers/json") {
+                return json!([]);
+            }
+
+            let networks = json!({"n": {"IPAddress": "172.18.0.2"}});
+            json!([{"Id": "a", "Names": ["/web"], "NetworkSettings": {"Networks": networks}}])
+        })
+        .await;
+        let filter = |value: &str| format!("filter {{\nname = \"label\"\nvalues = [{value:?}]\n}}\n");
+        let text = format!("host = \"tcp://{}\"\n{}{}", server.address(), filter("team"), filter("tier"));
+
+        let result = Docker::new(arguments(&text)).unwrap().refresh(&()).await;
+
+        let Some(DiscoveredTargets::Listed(targets)) = result.targets else { panic!("no targets") };
+        let addresses: Vec<_> = targets.iter().map(|target| target.0.get("__address__").unwrap()).collect();
+        assert_eq!(addresses, ["172.18.0.2:80"]);
+
+        let requests = server.take();
+        let listing = requests.iter().find(|request| request.uri().path().ends_with("/containers/json"));
+        let query = listing.unwrap().uri().query().unwrap();
+        assert!(["filters=", "label", "team", "tier"].iter().all(|part| query.contains(part)), "{query}");
+    }
+
+    #[tokio::test]
+    async fn failed_refresh_does_not_replace_the_targets() {
+        let server = mock_service(|_| serde_json::Value::Null).await;
+        let text = format!("host = \"tcp://{}\"", server.address());
+
+        let result = Docker::new(arguments(&text)).unwrap().refresh(&()).await;
+
+        assert!(result.targets.is_none());
+        assert_eq!(result.failures.len(), 1);
     }
 }

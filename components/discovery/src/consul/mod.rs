@@ -286,6 +286,8 @@ fn join_tags(tags: &[String], separator: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::{Arc, Mutex};
+
     use serde_json::json;
     use tokio::net::{TcpStream, UnixListener};
 
@@ -335,6 +337,31 @@ mod tests {
 
         assert_eq!(formatted(Consul::new(arguments(&text)).unwrap().find().await).len(), 1);
         assert_eq!(server.take().len(), 2, "the catalog's filter excludes db");
+    }
+
+    #[tokio::test]
+    async fn failing_service_keeps_its_targets_while_others_are_updated() {
+        let instance = |address: &str| json!([{"Node": {"Address": address}, "Service": {"Port": 80}}]);
+        let responses = Arc::new(Mutex::new([instance("web-1"), instance("db-1")]));
+        let served = responses.clone();
+        let server =
+            mock_service(move |path| served.lock().unwrap()[usize::from(path.contains("/db"))].clone()).await;
+
+        let text = format!("server = \"{}\"\nservices = [\"web\", \"db\"]", server.address());
+        let mut consul = Consul::new(arguments(&text)).unwrap();
+        let before = formatted(consul.find().await);
+        assert_eq!(before.len(), 2);
+
+        *responses.lock().unwrap() = [instance("web-2"), Value::Null];
+        for _ in 0..2 {
+            assert_eq!(
+                formatted(consul.find().await),
+                [before[0].replace("web-1", "web-2"), before[1].clone()]
+            );
+        }
+
+        *responses.lock().unwrap() = [Value::Null, Value::Null];
+        assert!(consul.find().await.is_err(), "the refresh fails if all services fail");
     }
 
     #[tokio::test]

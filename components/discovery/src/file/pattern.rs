@@ -231,4 +231,19 @@ mod tests {
         assert_eq!(relative_paths(pattern("*/x.json").dirs().into_iter().collect()), ["", "a", "b", "c"]);
         assert_eq!(relative_paths(pattern("a/x.json").dirs().into_iter().collect()), ["a"]);
     }
+
+    #[cfg(unix)]
+    #[test]
+    fn path_without_wildcards_is_reported_as_written() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join("a.json"), "").unwrap();
+
+        for separator in ["/", "/./", "//"] {
+            let text = format!("{}{separator}a.json", dir.path().display());
+            let files = Pattern::new(&text).unwrap().files().unwrap();
+
+            // The text becomes `__meta_filepath`, and a comparison of paths would ignore the difference.
+            assert_eq!(files.iter().map(|file| file.to_str().unwrap()).collect::<Vec<_>>(), [text]);
+        }
+    }
 }

@@ -113,6 +113,56 @@ async fn node_role_ignores_namespaces() {
     running.stop().await;
 }
 
+#[tokio::test]
+async fn each_role_discovers_its_own_kind() {
+    let server = ApiServer::start().await;
+    let metadata = json!({"name": "web", "namespace": "a"});
+    server.apply(json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {"ports": [{"port": 80}]},
+    }));
+    server.apply(json!({
+        "apiVersion": "v1", "kind": "Endpoints", "metadata": metadata,
+        "subsets": [{"addresses": [{"ip": "10.0.0.1"}], "ports": [{"port": 81}]}],
+    }));
+    server.apply(json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "metadata": metadata,
+        "addressType": "IPv4", "endpoints": [{"addresses": ["10.0.0.2"]}], "ports": [{"port": 82}],
+    }));
+    server.apply(json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata,
+        "spec": {"rules": [{"host": "web.example.com"}]},
+    }));
+
+    for (role, address) in [
+        ("service", "web.a.svc:80"),
+        ("endpoints", "10.0.0.1:81"),
+        ("endpointslice", "10.0.0.2:82"),
+        ("ingress", "web.example.com"),
+    ] {
+        let mut running = start(&server, &format!("role = {role:?}"));
+        assert_eq!(addresses(&running.next_targets().await), [address], "{role}");
+        running.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn health_reports_truncated_endpoints() {
+    let server = ApiServer::start().await;
+    let annotations = json!({"endpoints.kubernetes.io/over-capacity": "truncated"});
+    server.apply(json!({
+        "apiVersion": "v1", "kind": "Endpoints",
+        "metadata": {"name": "web", "namespace": "a", "annotations": annotations},
+        "subsets": [{"addresses": [{"ip": "10.0.0.1"}], "ports": [{"port": 80}]}],
+    }));
+
+    let mut running = start(&server, "role = \"endpoints\"");
+
+    assert_eq!(addresses(&running.next_targets().await), ["10.0.0.1:80"]);
+    let message = running.wait_for_health("healthy", "truncated to 1000 addresses").await;
+    assert!(message.contains("a/web") && message.contains("endpointslice"), "{message}");
+    running.stop().await;
+}
+
 #[test]
 fn rejects_invalid_arguments_with_reason() {
     for (body, expected) in [
