@@ -185,3 +185,35 @@ fn write_metrics(mounts: &[Mount], statfs_results: &[StatfsResult], out: &mut Pa
         write_gauge(name, help, &|_, state| state.as_ref().ok().map(field));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+    use std::os::unix::fs::symlink;
+
+    use super::*;
+
+    #[test]
+    fn watcher_detects_emergency_read_only_state() {
+        let dir = tempfile::tempdir().unwrap();
+        let root = dir.path();
+        for path in ["dev/block", "fs/ext4/vda1"] {
+            fs::create_dir_all(root.join(path)).unwrap();
+        }
+        symlink("../../block/vda/vda1", root.join("dev/block/254:1")).unwrap();
+        let options = root.join("fs/ext4/vda1/options");
+        fs::write(&options, "rw\nerrors=remount-ro\n").unwrap();
+        // The table must be in procfs. Unlike the real table, this file never signals a change.
+        symlink("/proc/version", root.join("mountinfo")).unwrap();
+
+        let path = root.to_str().unwrap();
+        let mut host = Host::new(path, path, "/", "");
+        host.uevent_seqnum = Some(1);
+        let mounts = Mount::parse_table("31 1 254:1 / /data rw - ext4 /dev/vda1 rw", &host.root);
+        let watcher = MountWatcher::new("mountinfo", &mounts, &host).unwrap();
+        assert!(watcher.is_unchanged());
+
+        fs::write(&options, "rw\nerrors=remount-ro\nemergency_ro\n").unwrap();
+        assert!(!watcher.is_unchanged());
+    }
+}

@@ -1,5 +1,7 @@
 //! Tests against the local machine, and against machines with missing files.
 
+mod fixture_trees;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
