@@ -473,3 +473,20 @@ async fn samples_that_are_held_in_an_outage_are_a_backlog_at_once() {
         assert_eq!(queue.backlog_sources(), Some(sources));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn target_is_released_and_counted_when_the_wait_for_another_node_times_out() {
+    let receiver = MockReceiver::default();
+    let (delivery, registry) = start(config(|_| {}), &receiver);
+    let expired = || metric(&registry, "collector_remote_write_holds_expired_total", "");
+
+    let target = Target::new(1, 50);
+    delivery.consumer().for_each_queue((), |queue| queue.pause(target.source));
+    enqueue_scrapes(&delivery, &[&target], 0..3).await;
+    sleep(10 * SECOND).await;
+    assert_eq!((receiver.samples().len(), expired()), (0, 0.0));
+
+    receiver.wait_for_samples(150).await;
+    assert_scrapes(&receiver, 50, 0..3);
+    assert_eq!(expired(), 1.0);
+}

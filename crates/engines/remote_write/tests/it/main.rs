@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
 
 mod backlog;
+mod dead_letters;
 mod delivery;
 mod details;
 mod disk;

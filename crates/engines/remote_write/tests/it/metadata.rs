@@ -159,3 +159,24 @@ async fn metadata_uses_the_same_compression_as_samples() {
     assert_eq!(receiver.received().last().unwrap().header("content-encoding"), "zstd");
     assert_eq!(metadata(&receiver).len(), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn metadata_requests_shrink_to_the_size_limit_of_the_receiver() {
+    let receiver = MockReceiver::default();
+    let (delivery, registry) = start(with_metadata(|_| {}), &receiver);
+    let layout = layout(200);
+    delivery.consumer().consume(batch(&layout, 0));
+    receiver.wait_for_samples(200).await;
+
+    receiver.set_default_response(MockResponse::SizeLimit(500));
+    sleep(MINUTE + MINUTE / 2).await;
+
+    let (accepted, too_large): (Vec<_>, Vec<_>) =
+        receiver.received().into_iter().partition(|request| request.status == 200);
+    let families = accepted.iter().flat_map(|request| request.message().metadata);
+    let names = Vec::from_iter(families.map(|metadata| metadata.metric_family_name));
+
+    assert!(!too_large.is_empty());
+    assert_eq!(names, Vec::from_iter((0..200).map(|i| format!("family_{i:04}"))));
+    assert_eq!(metadata_counters(&registry), [200.0, 0.0, 0.0]);
+}
