@@ -33,8 +33,6 @@ pub const TOOLS: [(&str, &str); 4] = [
 
 /// The only check that runs without the guest.
 const ARM64: &str = "arm64";
-/// The Cargo arguments that select the components of the quick build.
-const QUICK_FEATURES: &[&str] = &["--no-default-features", "--features=quick"];
 
 /// Runs the checks that `arguments` name, or all.
 ///
@@ -94,8 +92,8 @@ fn binary_from(variable: &str, build: impl FnOnce() -> Result<PathBuf>) -> Resul
 }
 
 fn build_quick(arch: Arch, profile: &str) -> Result<PathBuf> {
-    tools::install(&["release".to_owned()])?;
-    release::build(arch, profile, QUICK_FEATURES, &run::target_dir())
+    tools::install_zig()?;
+    release::build(arch, profile, release::QUICK_FEATURES, &run::target_dir())
 }
 
 fn build_full() -> Result<PathBuf> {

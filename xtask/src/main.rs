@@ -49,10 +49,12 @@ cargo xtask COMMAND
   docs          build the documentation site in target/book and check its links
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
+  fuzz TARGET   fuzz the parsers of a target; see `cargo xtask fuzz --help`
   hosts [ARGS]  test the package and the images under systemd and Docker, and arm64; see `cargo xtask hosts --help`
   upgrade       test a rolling upgrade from a release; see `cargo xtask upgrade --help`
   windows       build the Windows executable, or take --binary EXE, and test it under Wine;
                 --exporter tests only the system calls of prometheus.exporter.windows
+  image         build the container image for one architecture; see `cargo xtask image --help`
   release       build and verify the release artifacts; see `cargo xtask release --help`
   cross-check   run Clippy on the collector for the named targets, or for all supported targets;
                 for macOS, also type-check xtask and the tests
@@ -87,9 +89,11 @@ fn main() -> Result<()> {
         "docs" => docs::build(),
         "compat" => compat::run(rest),
         "e2e" => e2e::run(rest),
+        "fuzz" => fuzz::run(rest),
         "hosts" => hosts::run(rest),
         "upgrade" => upgrade::run(rest),
         "windows" => windows::run(rest),
+        "image" => release::image::run(rest),
         "release" => release::run(rest),
         "cross-check" => cross::check(rest),
         "pictures" => pictures::write(),

@@ -51,11 +51,12 @@ const CHECK_TOOLS: &[Tool] = &[
 ];
 
 /// The programs that `release` and `cross-check` run.
-const RELEASE_TOOLS: &[Tool] = &[
-    Tool { name: "cargo-zigbuild", version: "0.24.1", source: Source::Wheel("cargo-zigbuild", "bin") },
-    Tool { name: "helm", version: "4.2.0", source: Source::Conda("kubernetes-helm") },
-    Tool { name: "zig", version: "0.15.2", source: Source::Wheel("ziglang", "ziglang") },
-];
+const RELEASE_TOOLS: &[Tool] =
+    &[CARGO_ZIGBUILD, Tool { name: "helm", version: "4.2.0", source: Source::Conda("kubernetes-helm") }, ZIG];
+
+const CARGO_ZIGBUILD: Tool =
+    Tool { name: "cargo-zigbuild", version: "0.24.1", source: Source::Wheel("cargo-zigbuild", "bin") };
+const ZIG: Tool = Tool { name: "zig", version: "0.15.2", source: Source::Wheel("ziglang", "ziglang") };
 
 /// Installs the missing tools of the checks, or those that the argument names.
 ///
@@ -68,6 +69,18 @@ pub fn install(arguments: &[String]) -> Result<()> {
         [group] if group == "prometheus" => return install_prometheus().map(drop),
         _ => bail!("usage: cargo xtask tools [release | prometheus]"),
     };
+    install_missing(tools)
+}
+
+/// Installs the programs that compile and link for musl, unless they are in `PATH`.
+///
+/// # Errors
+/// Fails if pip is missing, or a download fails.
+pub fn install_zig() -> Result<()> {
+    install_missing(&[CARGO_ZIGBUILD, ZIG])
+}
+
+fn install_missing(tools: &[Tool]) -> Result<()> {
     tools.iter().filter(|tool| tool.find().is_none()).try_for_each(Tool::install)
 }
 

@@ -1,7 +1,7 @@
 //! Creates the tar archives: a binary with its documentation, the container image and the Helm chart.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
@@ -9,6 +9,36 @@ use anyhow::{Result, ensure};
 use super::options::Arch;
 use super::{LICENSES, Release, VERSION, install};
 use crate::{run, tools};
+
+/// The programs that `deploy/image.sh` runs and the directories that it copies, each with its Debian package.
+pub const IMAGE_TOOLS: [(&str, &str); 7] = [
+    ("bash", "bash"),
+    ("gzip", "gzip"),
+    ("readelf", "binutils"),
+    ("sha256sum", "coreutils"),
+    ("tar", "tar"),
+    ("/usr/share/ca-certificates/mozilla", "ca-certificates"),
+    ("/usr/share/zoneinfo", "tzdata"),
+];
+
+/// The user and the paths of an image.
+#[derive(Clone, Copy)]
+pub struct ImageVariant {
+    /// The end of its tag and of its file name.
+    suffix: &'static str,
+    /// The flag of `deploy/image.sh` that selects it.
+    flag: Option<&'static str>,
+}
+
+/// The image that the chart expects.
+pub const DEFAULT_IMAGE: ImageVariant = ImageVariant { suffix: "", flag: None };
+
+/// Compose files for Alloy rely on root, while Kubernetes' `runAsNonRoot` rejects such an image.
+const IMAGE_VARIANTS: [ImageVariant; 3] = [
+    DEFAULT_IMAGE,
+    ImageVariant { suffix: "-root", flag: Some("--root") },
+    ImageVariant { suffix: "-alloy", flag: Some("--alloy") },
+];
 
 pub fn binary(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
     let name = format!("collector-{VERSION}-linux-{}", arch.name);
@@ -21,21 +51,23 @@ pub fn binary(release: &Release, arch: Arch, binary: &Path) -> Result<()> {
     compress(release, &[name.as_str()], &format!("{name}.tar.gz"))
 }
 
-pub fn image<'a>(release: &Release, binaries: impl Iterator<Item = &'a Path>) -> Result<()> {
-    let binaries: Vec<_> = binaries.collect();
+/// Writes every variant of the image.
+pub fn images(release: &Release, binaries: &[&Path]) -> Result<()> {
+    IMAGE_VARIANTS.into_iter().try_for_each(|variant| image(release, variant, binaries).map(drop))
+}
 
-    // Compose files for Alloy rely on root, while Kubernetes' `runAsNonRoot` rejects such an image.
-    for (suffix, flag) in [("", None), ("-root", Some("--root")), ("-alloy", Some("--alloy"))] {
-        let archive = release.output.join(format!("collector-{VERSION}-image{suffix}.tar"));
+/// Writes an image with one binary for each architecture, and returns the path of its archive.
+pub fn image(release: &Release, variant: ImageVariant, binaries: &[&Path]) -> Result<PathBuf> {
+    let ImageVariant { suffix, flag } = variant;
+    let archive = release.output.join(format!("collector-{VERSION}-image{suffix}.tar"));
 
-        let mut script = Command::new(run::root().join("deploy/image.sh"));
-        script.env("SOURCE_DATE_EPOCH", release.epoch.to_string());
-        script.arg("--license").arg(run::root().join("LICENSE")).arg("--license").arg(&release.licenses);
-        script.args(flag).arg(format!("localhost/collector:{VERSION}{suffix}"));
-        run::succeed(script.arg(archive).args(&binaries))?;
-    }
+    let mut script = Command::new(run::root().join("deploy/image.sh"));
+    script.env("SOURCE_DATE_EPOCH", release.epoch.to_string());
+    script.arg("--license").arg(run::root().join("LICENSE")).arg("--license").arg(&release.licenses);
+    script.args(flag).arg(format!("localhost/collector:{VERSION}{suffix}"));
+    run::succeed(script.arg(&archive).args(binaries))?;
 
-    Ok(())
+    Ok(archive)
 }
 
 pub fn chart(release: &Release) -> Result<()> {

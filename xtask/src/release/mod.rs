@@ -3,6 +3,7 @@
 
 mod archives;
 mod crates;
+pub mod image;
 mod licenses;
 mod options;
 mod packages;
@@ -23,6 +24,9 @@ use options::Options;
 
 /// The workspace's version, which xtask shares with the collector.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The Cargo arguments that select the components of the quick build.
+pub const QUICK_FEATURES: &[&str] = &["--no-default-features", "--features=quick"];
 
 /// The name of [`Release::licenses`] in the artifacts.
 const LICENSES: &str = "THIRD-PARTY-LICENSES";
@@ -82,7 +86,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         packages::rpm(&release, *arch, binary)?;
     }
     eprintln!("packaging the image, the chart and the SBOM");
-    archives::image(&release, binaries.iter().map(|(_, binary)| binary.as_path()))?;
+    archives::images(&release, &binaries.iter().map(|(_, binary)| binary.as_path()).collect::<Vec<_>>())?;
     archives::chart(&release)?;
     sbom::write(&crates, &release.output.join(format!("collector-{VERSION}.cdx.json")))?;
     let checksums = write_checksums(&release.output)?;
@@ -134,18 +138,9 @@ fn check_prerequisites(options: &Options) -> Result<()> {
         }
     }
     prerequisites.tool("helm");
-    for (name, package) in [
-        ("bash", "bash"),
-        ("dpkg-deb", "dpkg"),
-        ("gzip", "gzip"),
-        ("readelf", "binutils"),
-        ("rpmbuild", "rpm"),
-        ("sha256sum", "coreutils"),
-        ("tar", "tar"),
-        // deploy/image.sh copies these into the image.
-        ("/usr/share/ca-certificates/mozilla", "ca-certificates"),
-        ("/usr/share/zoneinfo", "tzdata"),
-    ] {
+    for (name, package) in
+        archives::IMAGE_TOOLS.into_iter().chain([("dpkg-deb", "dpkg"), ("rpmbuild", "rpm")])
+    {
         prerequisites.system(name, package);
     }
     prerequisites.check()

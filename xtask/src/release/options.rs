@@ -39,6 +39,11 @@ impl Arch {
         let arch = ARCHITECTURES.into_iter().find(|arch| arch.name == name);
         arch.with_context(|| format!("unknown architecture `{name}`; use amd64 or arm64"))
     }
+
+    /// Returns the architecture of this machine, if the collector is released for it.
+    pub fn native() -> Option<Self> {
+        ARCHITECTURES.into_iter().find(|arch| arch.machine == std::env::consts::ARCH)
+    }
 }
 
 #[derive(Debug)]

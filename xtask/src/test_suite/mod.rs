@@ -55,7 +55,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     if selection.is_everything() {
         let benchmarks = run::succeed(run::cargo().args(["build", "--workspace", "--benches"]));
         summary.results.push(step_result("build of the benchmarks", benchmarks));
-        summary.results.push(step_result("build of the fuzz targets", fuzz::build()));
+        summary.results.push(step_result("build of the fuzz targets", fuzz::build().map(drop)));
         summary.results.push(step_result("cargo xtask cross-check", cross::check(&[])));
         summary.results.push(step_result("cargo xtask windows", windows::run(&[])));
         summary.results.push(step_result("cargo xtask hosts", hosts::run(&[])));
