@@ -1,4 +1,5 @@
-//! Fuzzes peer messages, handover state, disk queues, positions files and client protocols.
+//! Fuzzes peer messages, handover state, disk queues, dead letters, positions files, fleet recordings and
+//! client protocols.
 
 #![no_main]
 
@@ -51,6 +52,8 @@ const PARSERS: &[Parser] = &[
         run: net::fuzz_response_head,
         seeds: || texts(&["HTTP/1.0 200 OK\r\nA : b\r\n c\nD\r\n\r\n"]),
     },
+    Parser { name: "dead-letters", run: dead_letters, seeds: dead_letter_seeds },
+    Parser { name: "fleet", run: loadtest::fleet::fuzz_recording, seeds: fleet_seeds },
 ];
 
 fn gossip_seeds() -> Vec<Vec<u8>> {
@@ -105,7 +108,8 @@ fn handover_seeds() -> Vec<Vec<u8>> {
     vec![join![head, b"\x03\x02\x07samples\x012\0", b"\x02\x09exemplars\x091 2 3 4 5\0", series]]
 }
 
-fn remote_write_seeds() -> Vec<Vec<u8>> {
+/// Returns the record of a chunk of series, and two kinds of batches that refer to it.
+fn remote_write_records() -> (Vec<u8>, [Vec<u8>; 2]) {
     // A Snappy block with one literal.
     let snappy = |content: &[u8]| join![[content.len() as u8, (content.len() as u8 - 1) << 2], content];
     let series = b"\x02\0\0\0\x01a\x01b\x01\0\x01\0\0\0\x01\0";
@@ -114,8 +118,14 @@ fn remote_write_seeds() -> Vec<Vec<u8>> {
     let values = snappy(&words(&[3]));
     let plain = join![b"\x02", head, values];
     let with_details = join![b"\x04", head, (values.len() as u32).to_le_bytes(), values, snappy(&[0; 3])];
+    (chunk, [plain, with_details])
+}
+
+fn remote_write_seeds() -> Vec<Vec<u8>> {
+    let (chunk, batches) = remote_write_records();
+
     let mut seeds = Vec::new();
-    for batch in [plain, with_details] {
+    for batch in batches {
         let [chunk_length, batch_length] =
             [chunk.len(), batch.len()].map(|length| (length as u32).to_le_bytes());
         seeds.push(join![b"\x01", [0_u8; 12], chunk_length, chunk, batch_length, batch]);
@@ -124,10 +134,56 @@ fn remote_write_seeds() -> Vec<Vec<u8>> {
     seeds
 }
 
+/// Adds the header of a record in a segment.
+fn record(content: &[u8]) -> Vec<u8> {
+    let length = (content.len() as u32).to_le_bytes();
+    let checksum = crc32fast::hash(&join![length, content]).to_le_bytes();
+
+    join![b"\xd1\x7e\xc0\x9b", length, checksum, content]
+}
+
 fn segment_seeds() -> Vec<Vec<u8>> {
-    let checksum = crc32fast::hash(b"\x01\0\0\0a").to_le_bytes();
-    let record = join![b"\xd1\x7e\xc0\x9b\x01\0\0\0", checksum, "a"];
-    vec![join![record, "damage", record]]
+    vec![join![record(b"a"), "damage", record(b"a")]]
+}
+
+/// Reads records with a length prefix of one byte, and adds valid checksums, so that mutations reach the
+/// notes and the payloads.
+fn dead_letters(mut data: &[u8]) {
+    let mut content = Vec::new();
+    while let Some((length, rest)) = data.split_first() {
+        let (body, rest) = rest.split_at(usize::from(*length).min(rest.len()));
+        content.extend(record(body));
+        data = rest;
+    }
+
+    let path = temporary_file("queue/dead-letters/1-0.letters", &content);
+    remote_write::fuzz_dead_letters(path.ancestors().nth(2).unwrap());
+}
+
+fn dead_letter_seeds() -> Vec<Vec<u8>> {
+    let note =
+        r#"{"time":9000000000000,"status":400,"reason":"a 1","tenant":"t","sources":{"b":1,"c":4294967295}}"#;
+    let (chunk, batches) = remote_write_records();
+
+    let letter = |batch: Vec<u8>| {
+        let payload_bytes = (record(&chunk).len() + record(&batch).len()) as u32;
+        let header = join![b"\x0a", payload_bytes.to_le_bytes(), note];
+        join![with_length(header), with_length(chunk.clone()), with_length(batch)]
+    };
+    batches.map(letter).into()
+}
+
+fn fleet_seeds() -> Vec<Vec<u8>> {
+    let recording = r##"{"version":1,"groups":[
+        {"job":"a","interval":"30s","targets":3,"series":20,
+         "examples":[{"discovered":{"__address__":"h:1"},"labels":{"instance":"h:1","pod":"p"}}],
+         "page":{"excerpt":{
+            "text":"# TYPE a counter\na 1\n# TYPE h histogram\nh_bucket{le=\"1\"} 2\nc{pod=\"p-1\",uid=\"0a\"} 3.5 7\n",
+            "changes":"a 2\n","weights":[1,2,3]}}},
+        {"job":"b/","interval":"1m","targets":1,"series":5,"examples":[{"discovered":{},"labels":{}}],
+         "page":{"built_in":"application"}}]}"##;
+
+    vec![recording.into(), include_bytes!("../../tests/released/7764f828-fleet.json.gz").to_vec()]
 }
 
 /// Adds a valid checksum to each line, so that mutations reach the parser.

@@ -17,12 +17,29 @@ pub struct Parser {
 /// Runs the parser that the first byte selects on the remaining bytes.
 pub fn run(parsers: &[Parser], input: &[u8]) {
     if let Some((selector, data)) = input.split_first() {
-        (parsers[usize::from(*selector) % parsers.len()].run)(data);
+        let parser = &parsers[usize::from(*selector) % parsers.len()];
+
+        if is_included(parser) {
+            (parser.run)(data);
+        }
     }
+}
+
+/// Returns whether a parser is part of this run. `FUZZ_PARSER` limits the run to one.
+fn is_included(parser: &Parser) -> bool {
+    static ONLY: LazyLock<Option<String>> = LazyLock::new(|| env::var("FUZZ_PARSER").ok());
+
+    ONLY.as_ref().is_none_or(|name| name == parser.name)
 }
 
 /// Writes the seeds into `corpus/<target>`, where cargo-fuzz keeps the corpus.
 pub fn write_seeds(target: &str, parsers: &[Parser]) {
+    if !parsers.iter().any(is_included) {
+        let names: Vec<_> = parsers.iter().map(|parser| parser.name).collect();
+        eprintln!("{target} has no such parser; use one of {}", names.join(", "));
+        process::exit(2);
+    }
+
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
     fs::create_dir_all(&directory).expect("failed to create the corpus directory");
     for (selector, parser) in parsers.iter().enumerate() {

@@ -64,6 +64,7 @@ pub use worker::{DrainResult, FINAL_RESPONSE_TIMEOUT, Undelivered};
 
 #[doc(hidden)]
 pub use self::{
+    dead_letters::fuzz_dead_letters,
     payload::fuzz_codec,
     spool::{fuzz_acknowledged, fuzz_segment},
 };

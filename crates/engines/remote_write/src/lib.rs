@@ -53,3 +53,9 @@ pub fn fuzz(data: &[u8]) {
     transfer::fuzz_frame::<QueuedBatch>(data);
     delivery::fuzz_codec::<codec::ColumnCodec>(data);
 }
+
+/// Fuzzing entry point for the dead letters of the queue in a directory.
+#[doc(hidden)]
+pub fn fuzz_dead_letters(queue: &std::path::Path) {
+    delivery::fuzz_dead_letters::<QueuedBatch>(queue);
+}

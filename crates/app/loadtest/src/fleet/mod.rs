@@ -18,7 +18,7 @@ use std::time::Duration;
 
 pub use kubernetes::{KubernetesSize, OWN_NAMESPACE};
 use recording::Recording;
-pub use replay::{JOB_LABEL, RECORDED_PREFIX, job_key};
+pub use replay::{JOB_LABEL, RECORDED_PREFIX, fuzz as fuzz_recording, job_key};
 pub use server::{FleetServer, HOSTS_PATH, RECORDED_PATH, WRITE_PATH};
 pub(crate) use tally::{JobId, Traffic};
 

@@ -10,7 +10,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::kubernetes::PAGES;
 use super::recording::{Recording, SamplePage};
-use super::{Fleet, Portion, RenderedPage};
+use super::{Fleet, FleetSource, Portion, RenderedPage};
 use crate::pages::{Kind, Page, ScrapeTime, mix};
 
 /// The label with the [`job_key`] by which a target was requested.
@@ -140,5 +140,24 @@ impl Replay {
             uses_gzip: true,
             full_series: (recorded.series as f64 * growth) as usize,
         })
+    }
+}
+
+/// Fuzzing entry point: reads a recording, and scrapes a small sample of it.
+#[doc(hidden)]
+pub fn fuzz(file: &[u8]) {
+    const MAX_BYTES: u64 = 1 << 20;
+    const SAMPLE_SIZE: f64 = 50.0;
+    const TIME: ScrapeTime = ScrapeTime { started_ms: 1_800_000_000_000, now_ms: 1_800_000_060_000 };
+
+    let Ok(recording) = Recording::decode(file, MAX_BYTES).map(Arc::new) else { return };
+    let fleet = Fleet { source: FleetSource::Recorded(recording.clone()), factor: 1.0, hourly_churn: 1.0 };
+    let replay = Replay::new(recording.clone(), &fleet, SAMPLE_SIZE / fleet.series().max(fleet.targets()));
+
+    for (index, group) in recording.groups.iter().enumerate() {
+        replay.target(index, 0, &job_key(&group.job));
+
+        let page = format!("http://g{index}.t0/").parse().ok().and_then(|url| replay.scrape(&url, TIME));
+        assert!(page.is_some());
     }
 }

@@ -125,9 +125,31 @@ pub fn read_dead_letters(queue: &Path) -> io::Result<(DeadLetterSummary, u64)> {
     Ok((summary, entries.iter().map(FileEntry::pending_bytes).sum()))
 }
 
+/// Fuzzing entry point: lists the dead letters of the queue in the directory `queue`, and reads them as a
+/// replay does.
+pub fn fuzz<P: Payload>(queue: &Path) {
+    if let Ok((summary, _)) = read_dead_letters(queue) {
+        assert!(summary.items_in_retry() <= summary.items());
+    }
+
+    let directory = queue.join(DIRECTORY);
+    for mut entry in FileEntry::list(&directory).unwrap_or_default() {
+        let letters = LetterReader::<P>::open(&directory, &entry).and_then(|mut file| file.read(usize::MAX));
+
+        for StoredLetter { letter, end } in letters.unwrap_or_default() {
+            assert!(end <= entry.bytes);
+            entry.summary.remove(&letter.note);
+        }
+    }
+}
+
 fn parse_header(content: &[u8]) -> Option<(Note, u32)> {
     let (payload_bytes, note) = content.strip_prefix(&[HEADER_KIND])?.split_first_chunk()?;
-    Some((serde_json::from_slice(note).ok()?, u32::from_le_bytes(*payload_bytes)))
+    let note: Note = serde_json::from_slice(note).ok()?;
+
+    // No payload has more rows, and greater numbers would overflow the sums of a summary.
+    let is_plausible = note.sources.values().all(|rows| *rows <= u64::from(u32::MAX));
+    is_plausible.then_some((note, u32::from_le_bytes(*payload_bytes)))
 }
 
 /// Appends to one file, which it creates with the first letter.
@@ -245,5 +267,21 @@ impl<P: Payload> LetterReader<P> {
             }
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn header_with_more_rows_than_a_payload_can_have_is_corrupt() {
+        let header = |rows: u64| {
+            let note = Note { sources: [("a".to_owned(), rows)].into(), ..Note::default() };
+            [&[HEADER_KIND, 0, 0, 0, 0][..], &serde_json::to_vec(&note).unwrap()].concat()
+        };
+
+        assert!(parse_header(&header(u32::MAX.into())).is_some());
+        assert!(parse_header(&header(u64::MAX)).is_none());
     }
 }

@@ -20,8 +20,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use file::FileEntry;
-pub use file::read_dead_letters;
 pub(crate) use file::{FileNumber, LetterReader, StoredLetter};
+pub use file::{fuzz as fuzz_dead_letters, read_dead_letters};
 pub(crate) use letter::Letter;
 use letter::Recovery;
 pub use registry::{DeadLetterRegistry, EndpointId};
