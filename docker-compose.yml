@@ -2,9 +2,8 @@
 #
 #   docker compose up --wait                        # the first run compiles the collector
 #   docker compose up --wait --scale collector=5
-#   docker compose port collector 12345             # the address of the UI
 #
-# Prometheus is at http://127.0.0.1:9090.
+# The UI is at http://localhost:12345, and Prometheus at http://localhost:9090.
 services:
   collector:
     build:
@@ -22,7 +21,7 @@ services:
       - --server.http.listen-addr=0.0.0.0:12345
       - --storage.path=/var/lib/collector
       - /etc/collector/config.alloy
-    # Each replica gets a free port.
+    # Each replica gets a free port, which `docker compose port --index N collector 12345` prints.
     ports: ["127.0.0.1::12345"]
     volumes:
       # A mount of the file itself would miss the changes of an editor that replaces it.
@@ -39,6 +38,17 @@ services:
     # A leaving node hands over its targets, flushes and exits within 25 s.
     stop_grace_period: 30s
     depends_on: [prometheus]
+
+  # Replicas cannot share a published port, so this proxy publishes the first one's, or any while that is down.
+  ui:
+    image: busybox:1.37
+    command: [nc, -ll, -p, "12345", -e, sh, -c, "nc ${COMPOSE_PROJECT_NAME}-collector-1 12345 || nc collector 12345"]
+    ports: ["127.0.0.1:12345:12345"]
+    user: "473:473"
+    read_only: true
+    cap_drop: [ALL]
+    # As the first process of a container, nc ignores SIGTERM.
+    stop_signal: SIGKILL
 
   node-exporter-1:
     image: prom/node-exporter:v1.9.1

@@ -28,7 +28,8 @@ fn services() -> Vec<Service> {
     };
 
     let mut containers = Vec::new();
-    for (name, service) in services {
+    // The proxy `ui` needs Docker's DNS, so only tests/hosts runs it.
+    for (name, service) in services.iter().filter(|(name, _)| *name != "ui") {
         let mounts = strings(&service["volumes"]).into_iter().filter_map(|volume| {
             let mut parts = volume.split(':');
             Some((parts.next()?.to_owned(), parts.next()?.to_owned()))

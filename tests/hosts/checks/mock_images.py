@@ -47,7 +47,9 @@ def prepare_build() -> None:
 
 
 def create_compose_services() -> None:
-    """Creates an exporter with a static page, and an image with the real Prometheus."""
+    """Creates an exporter with a static page, and images with the real BusyBox and Prometheus."""
+    create(name_in("docker-compose.yml", "busybox:"), f"{BUSYBOX}; ln -s busybox bin/nc")
+
     exporter = script("exporter", "exec busybox httpd -f -p 9100 -h /www")
     create(
         name_in("docker-compose.yml", "prom/node-exporter"),

@@ -13,6 +13,7 @@ from mock_images import REPOSITORY
 CONFIG = f"{REPOSITORY}/deploy/compose/config.alloy"
 INTERVAL_SECONDS = 5
 EXPORTERS = 3
+UI = "localhost:12345"
 
 
 def compose(arguments: str) -> str:
@@ -57,18 +58,30 @@ class Compose(unittest.TestCase):
             self.assertEqual(set(steps), {1}, f"from {start} to {end}: {times}")
 
     def test_nodes_are_healthy_and_ports_are_on_loopback(self):
-        containers = [json.loads(line) for line in compose("ps --format json collector prometheus").splitlines()]
+        containers = [json.loads(line) for line in compose("ps --format json collector prometheus ui").splitlines()]
 
         self.assertEqual([container["Health"] for container in containers].count("healthy"), 3)
         self.assertEqual({port["URL"] for container in containers for port in container["Publishers"]}, {"127.0.0.1"})
+
+    def test_ui_shows_the_first_node_or_another_while_that_is_down(self):
+        def shown_node() -> str:
+            return next(peer["name"] for peer in json.loads(get("/api/v0/web/peers", UI)) if peer["isSelf"])
+
+        first = sh("docker inspect --format '{{.Config.Hostname}}' repository-collector-1")
+        self.assertEqual({shown_node() for _ in range(5)}, {first})
+        self.assertIn("<html", get("/", UI))
+
+        self.addCleanup(compose, "up --wait")
+        sh("docker stop repository-collector-1")
+        self.assertNotEqual(shown_node(), first)
 
     def test_scaling_misses_no_scrape(self):
         start = time.time()
 
         for nodes in [5, 1, 3]:
             compose(f"up --wait --scale collector={nodes}")
-            address = compose("port collector 12345")
-            until(f"there are {nodes} nodes", lambda: len(json.loads(get("/api/v0/web/peers", address))) == nodes)
+            for address in [UI, compose("port collector 12345")]:
+                until(f"there are {nodes} nodes", lambda: len(json.loads(get("/api/v0/web/peers", address))) == nodes)
 
         self.assert_every_scrape_arrived(start, time.time())
 
