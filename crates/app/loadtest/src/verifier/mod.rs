@@ -131,8 +131,13 @@ impl Verifier {
     /// Limits [`Verifier::expect`] to the writers that have delivered all of the `listed` targets. The others
     /// filter targets, so they only have to continue those that they have begun.
     pub fn learn_writers(&self, listed: usize) {
-        let complete = self.writers().into_iter().filter(|(_, totals)| totals.targets >= listed);
-        self.state.lock().complete_writers = complete.map(|(name, _)| name).collect();
+        let mut state = self.state.lock();
+        let is_complete = |writer: &&String| {
+            let targets = state.targets.iter().filter(|target| target.writer == **writer);
+            targets.filter(|target| target.live.samples > 0).count() >= listed
+        };
+
+        state.complete_writers = state.samples_by_writer.keys().filter(is_complete).cloned().collect();
     }
 
     /// Returns what each writer of a user's pipeline has delivered.
@@ -140,9 +145,12 @@ impl Verifier {
     pub fn writers(&self) -> BTreeMap<String, WriterTotals> {
         let state = self.state.lock();
         let totals = state.samples_by_writer.iter().map(|(writer, &samples)| {
-            let targets =
-                state.targets.iter().filter(|target| target.writer == *writer && target.live.samples > 0);
-            (writer.clone(), WriterTotals { targets: targets.count(), samples })
+            let targets = state.targets.iter().filter(|target| target.writer == *writer);
+            // Scrapes on whole seconds are verified as windows. Aggregates of several targets have no name.
+            let delivered = targets
+                .filter(|target| target.live.samples > 0 || target.has_windows && !target.name.is_empty());
+
+            (writer.clone(), WriterTotals { targets: delivered.count(), samples })
         });
         totals.collect()
     }
@@ -415,7 +423,7 @@ impl State {
 
         match self.pipeline {
             None => target.insert(pending_sample.role, sample),
-            Some(_) if anomalies.window_gaps.is_some() => {}
+            Some(_) if anomalies.window_gaps.is_some() => target.has_windows = true,
             Some(pipeline) => {
                 target.follow(pipeline, pending_sample.role, pending_sample.identity, sample);
                 target.skip(anomalies.gaps, sample.ts_ms, interval_ms);

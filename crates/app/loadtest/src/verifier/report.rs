@@ -58,7 +58,7 @@ pub struct TargetScore {
 /// What one writer of a user's configuration has delivered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct WriterTotals {
-    /// The targets whose scrapes it has delivered.
+    /// The targets whose scrapes or own aggregates it has delivered.
     pub targets: usize,
     /// The accepted samples, including aggregates.
     pub samples: u64,

@@ -24,6 +24,8 @@ pub(crate) struct Target {
     /// Newest timestamp of any of its series.
     pub(crate) newest_ms: i64,
     pub(crate) live: LiveCounters,
+    /// Whether it has series that are verified by window, which [`Self::live`] omits.
+    pub(crate) has_windows: bool,
     up: History,
     probe: History,
     /// What fills `up` behind a user's pipeline.
@@ -61,6 +63,7 @@ impl Target {
             retired_at: None,
             newest_ms: i64::MIN,
             live: LiveCounters::default(),
+            has_windows: false,
             up: History::new(max_samples),
             probe: History::new(max_samples),
             counts: VecDeque::new(),

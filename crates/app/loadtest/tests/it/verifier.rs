@@ -481,3 +481,25 @@ fn aggregates_are_verified_at_their_own_cadence() {
         assert_eq!((report.gaps, report.missing_stale, report.totals.window_gaps), (0, 0, expected));
     }
 }
+
+/// One target in a thousand is scraped on whole seconds, so its series look like aggregates.
+#[test]
+fn writer_counts_a_target_that_is_scraped_on_whole_seconds() {
+    let verifier = script().verifier;
+    verifier.follow(Pipeline { window: options().interval, ..Pipeline::default() });
+
+    for slot in 0..3 {
+        let ts = START_MS + slot * INTERVAL_MS;
+        let whole_second = ts - ts % 1000;
+        let timeseries = vec![
+            series("up", "target-00001", ts, 1.0),
+            series("up", "target-00002", whole_second, 1.0),
+            series("by_job", "", whole_second, 1.0),
+        ];
+
+        let request = WriteRequest { timeseries, metadata: vec![] }.encode_to_vec();
+        verifier.accept_from(Origin { writer: "all", ..Origin::default() }, &request, ts).unwrap();
+    }
+
+    assert_eq!(verifier.writers()["all"].targets, 2);
+}
