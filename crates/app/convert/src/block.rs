@@ -435,7 +435,11 @@ fn named_items(node: Node, nested: &Schema) -> Vec<Node> {
 /// Renders a component without its default arguments. Invalid arguments are reported and still written.
 pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> Option<String> {
     let Some(registration) = report.catalog.registration(name) else {
-        report.error_at(body.line, &format!("component {name} is not implemented yet"));
+        let omission = runtime::omission(report.catalog.0, name);
+        report.error_at(
+            body.line,
+            &omission.unwrap_or_else(|| format!("component {name} is not implemented yet")),
+        );
         return None;
     };
 

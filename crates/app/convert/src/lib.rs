@@ -44,6 +44,15 @@ pub enum Format {
 }
 
 impl Format {
+    /// Returns a component of the optional family that every file of this format needs.
+    const fn typical_component(self) -> Option<&'static str> {
+        match self {
+            Self::Promtail => Some("loki.write"),
+            Self::Otelcol => Some("otelcol.receiver.otlp"),
+            Self::Prometheus | Self::Static => None,
+        }
+    }
+
     fn detect(node: &Node) -> Self {
         let Value::Map(section) = &node.value else { return Self::Prometheus };
         if section.has("service") || section.has("receivers") {
@@ -99,7 +108,7 @@ pub enum Clustering {
 /// Converts a file whose directory is unknown. Its relative paths stay relative.
 ///
 /// # Errors
-/// The text is not a YAML mapping.
+/// The text is not a YAML mapping, or this build lacks the components of its format.
 pub fn convert(
     text: &str,
     format: Option<Format>,
@@ -113,7 +122,7 @@ pub fn convert(
 /// Converts a file, and records in `files` the other files that it includes.
 ///
 /// # Errors
-/// The text is not a YAML mapping.
+/// The text is not a YAML mapping, or this build lacks the components of its format.
 pub fn convert_with_files(
     text: &str,
     files: &mut SourceFiles,
@@ -128,6 +137,12 @@ pub fn convert_with_files(
         Some(format) => format,
         None => Format::detect(&yaml::read(text).or_else(|_| yaml::read(&expanded()))?),
     };
+
+    // Each setting would otherwise be reported as one that has no equivalent.
+    if let Some(error) = format.typical_component().and_then(|name| runtime::omission(report.catalog.0, name))
+    {
+        return Err(error);
+    }
 
     if extra.expand_env && matches!(format, Format::Static | Format::Promtail) {
         variables::reject_string_operations(text, report);

@@ -29,6 +29,12 @@ const EXPORTER_PREFIX: &str = "prometheus.exporter.";
 const EXPORTER_OF_EACH_FEATURE: [&str; 3] =
     ["prometheus.exporter.blackbox", "prometheus.exporter.mysql", "prometheus.exporter.self"];
 
+/// Returns an error with the remedy, if a build with these families may have omitted the component `name`.
+#[must_use]
+pub fn omission(families: Families, name: &str) -> Option<String> {
+    Catalog::new(families).omission(name)
+}
+
 /// All components by name.
 pub(crate) struct Catalog(HashMap<&'static str, &'static Registration>);
 
@@ -52,6 +58,16 @@ impl Catalog {
     /// Iterates over all names in arbitrary order.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
         self.0.keys().copied()
+    }
+
+    /// Returns an error with the remedy, if this build may have omitted `name`.
+    pub fn omission(&self, name: &str) -> Option<String> {
+        (self.get(name).is_none() && self.is_incomplete_for(name)).then(|| {
+            format!(
+                "this partial build lacks `{name}`; to get all components, run `cargo install --locked --path .` \
+                 in the repository, or build the image without `--quick` or the argument FEATURES"
+            )
+        })
     }
 
     /// Returns whether this build omits the family of `name`, or a part of it.

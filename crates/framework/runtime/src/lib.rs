@@ -62,7 +62,7 @@ mod usage;
 mod watching;
 
 pub use alloy::UNIMPLEMENTED_COMPONENTS;
-pub use catalog::Families;
+pub use catalog::{Families, omission};
 pub use controller::{Controller, LoadStatus, Options, Review};
 pub use definition::Definition;
 pub use discoveries::PendingDiscovery;

@@ -2,6 +2,7 @@
 
 mod opentelemetry;
 mod origins;
+mod partial_build;
 mod prometheus;
 mod settings;
 mod substitution;

@@ -30,12 +30,8 @@ pub(super) fn explain(block: &Block, catalog: &Catalog, custom: &[String]) -> Un
         return UnknownComponent { error, intended_id: None };
     }
 
-    if catalog.is_incomplete_for(&name) {
-        // The remedy is part of the message, because a failed reload reports no help.
-        let message = format!(
-            "this partial build lacks `{name}`; to get all components, run `cargo install --locked --path .` \
-             in the repository, or build the image without the argument FEATURES"
-        );
+    // The remedy is part of the message, because a failed reload reports no help.
+    if let Some(message) = catalog.omission(&name) {
         let error = Diagnostic::error(block.file(), block.header_span(), message);
         return UnknownComponent { error, intended_id: None };
     }
