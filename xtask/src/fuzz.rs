@@ -48,6 +48,9 @@ pub fn run(arguments: &[String]) -> Result<()> {
         fs::create_dir_all(root.join(directory))?;
     }
 
+    // Parsers of files get each input in a temporary file, and would mostly wait for a disk.
+    fuzzer.env("TMPDIR", "/dev/shm");
+
     fuzzer.current_dir(root).envs(parser.map(|parser| ("FUZZ_PARSER", parser)));
     fuzzer.args([&corpus, "-max_total_time=600", "-timeout=10", "-artifact_prefix=artifacts/"]);
     run::succeed(fuzzer.args(flags))

@@ -15,7 +15,7 @@ cargo xtask image [OPTIONS]
 
 Builds and verifies a static binary, and writes its image to target/collector-image.tar.
 
-  --quick       only the components of `cargo install-quick`, in less than half of the time
+  --quick       only the components of `cargo install-quick`, in about half of the time
   --arch ARCH   amd64 or arm64 [default: this machine's]
 ";
 
