@@ -69,7 +69,7 @@ class Compose(unittest.TestCase):
 
         first = sh("docker inspect --format '{{.Config.Hostname}}' repository-collector-1")
         self.assertEqual({shown_node() for _ in range(5)}, {first})
-        self.assertIn("<html", get("/", UI))
+        self.assertIn("share the load", get("/", UI))
 
         self.addCleanup(compose, "up --wait")
         sh("docker stop repository-collector-1")
