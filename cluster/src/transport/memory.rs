@@ -22,6 +22,8 @@ use super::{ConnectError, Connector, PIPE_CHUNKS, Pipe};
 
 /// The capacity of a listener's accept queue.
 const BACKLOG: usize = 64;
+/// The size from which no further chunk shares a delay, like a TCP window.
+const WINDOW_BYTES: usize = 64 << 10;
 
 /// An in-memory network. Clones share it.
 #[derive(Clone)]
@@ -115,7 +117,7 @@ impl Network {
         self.change(|state| state.reset(|from, to| (from, to) == (one, other) || (from, to) == (other, one)));
     }
 
-    /// Delays every chunk by `delay`.
+    /// Delays every chunk by `delay`. Waiting chunks share one delay, up to a window of 64 KiB.
     pub fn delay(&self, delay: Duration) {
         self.change(|state| state.delay = delay);
     }
@@ -159,10 +161,15 @@ impl Network {
                     // Propagate a closed reader to the writer, like a TCP reset.
                     () = delivered.closed() => return,
                 };
+                let window = chunk.map(|first| fill_window(first, &mut sent));
+
                 network.wait_for_link(from, to).await;
-                let Some(chunk) = chunk else { return };
-                if delivered.send(chunk).await.is_err() {
-                    return;
+
+                let Some(window) = window else { return };
+                for chunk in window {
+                    if delivered.send(chunk).await.is_err() {
+                        return;
+                    }
                 }
             }
         });
@@ -170,6 +177,21 @@ impl Network {
         self.state.lock().add((from, to, pump.abort_handle()));
         (sender, receiver)
     }
+}
+
+/// Returns `first` and the waiting chunks that travel with it. With a delay for each chunk, a link of 60 ms
+/// would carry only 16 frames per second, and queue small messages for seconds.
+fn fill_window(first: Bytes, waiting: &mut mpsc::Receiver<Bytes>) -> Vec<Bytes> {
+    let mut bytes = first.len();
+    let mut window = vec![first];
+
+    while bytes < WINDOW_BYTES
+        && let Ok(chunk) = waiting.try_recv()
+    {
+        bytes += chunk.len();
+        window.push(chunk);
+    }
+    window
 }
 
 impl State {
@@ -282,5 +304,27 @@ mod tests {
         dialed.outgoing.send(Bytes::from_static(b"x")).await.unwrap();
         accepted.incoming.next().await.unwrap().unwrap();
         assert_eq!(start.elapsed().as_millis(), 70);
+    }
+
+    /// Returns the milliseconds in which some chunks pass a link with a delay of 70 ms.
+    async fn transit_ms(chunks: usize, bytes: usize) -> u128 {
+        let network = Network::new();
+        let (dialed, mut accepted) = pair(&network).await;
+        network.delay(Duration::from_millis(70));
+
+        let start = Instant::now();
+        for _ in 0..chunks {
+            dialed.outgoing.send(vec![0; bytes].into()).await.unwrap();
+        }
+        for _ in 0..chunks {
+            accepted.incoming.next().await.unwrap().unwrap();
+        }
+        start.elapsed().as_millis()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn waiting_chunks_share_a_delay_up_to_the_window() {
+        assert_eq!(transit_ms(PIPE_CHUNKS, 100).await, 70);
+        assert_eq!(transit_ms(2, WINDOW_BYTES).await, 140);
     }
 }
