@@ -50,7 +50,7 @@ impl Convert {
         ) {
             Ok(converted) => converted,
             Err(error) => {
-                eprintln!("(Critical) failed to parse the file: {error}");
+                eprintln!("(Critical) cannot convert the file: {error}");
                 return Ok(ExitCode::FAILURE);
             }
         };
