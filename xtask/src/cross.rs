@@ -48,13 +48,14 @@ pub fn check(targets: &[String]) -> Result<()> {
     prerequisites.check()?;
     for target in targets {
         eprintln!("checking {target}");
-        run::succeed(cargo("clippy", target)?.args([
-            "--locked",
-            "--package",
-            "collector",
-            "--",
-            "-Dwarnings",
-        ]))?;
+
+        let mut clippy = cargo("clippy", target)?;
+        clippy.args(["--locked", "--package", "collector", "--", "-Dwarnings"]);
+        if target == WINDOWS {
+            // MinGW has no native thread-local storage, and Clippy then reports even `const` initializers.
+            clippy.arg("-Aclippy::missing_const_for_thread_local");
+        }
+        run::succeed(&mut clippy)?;
 
         // `cargo xtask test` builds all of this on macOS. Warnings are allowed, because the tests that need
         // Linux leave their shared code unused.
