@@ -278,9 +278,10 @@ impl Pages {
     }
 }
 
-/// The formula of docs/operate/sizing.md. `label_bytes` are those that differ between the series of a target.
+/// The formula of docs/development/measurements.md. `label_bytes` are those that differ between the series of
+/// a target.
 fn predicted_bytes(targets: usize, series: usize, label_bytes: usize) -> f64 {
-    ((16 << 20) + targets * (4 << 10) + series * (35 + 3 * label_bytes / 2)) as f64
+    ((16 << 20) + targets * (3 << 10) + series * (40 + 5 * label_bytes / 4)) as f64
 }
 
 async fn assert_prediction(pages: Pages, targets: usize, series_per_target: usize, label_bytes: usize) {
