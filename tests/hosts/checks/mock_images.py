@@ -30,7 +30,8 @@ def name_in(file: str, prefix: str) -> str:
 
 
 def create_busybox() -> None:
-    create("busybox", BUSYBOX)
+    # Without the tag, the image of the Compose check would count as this one.
+    create("busybox:latest", BUSYBOX)
 
 
 def prepare_build() -> None:
