@@ -18,7 +18,7 @@ from processes import Workspace
 from receiver import Route
 from sources import create_log_file, send_exports, serve_target, write_logs
 
-CONFIGURATIONS = Path(__file__).resolve().parents[2] / "crates/app/loadtest/reference"
+CONFIGURATIONS = Path(__file__).resolve().parents[2] / "crates/tools/loadtest/reference"
 
 # Two fifths of the pods are scraped, which makes 500,000 series. Another fifth exports OTLP, and all write logs.
 PODS = 1250

@@ -62,7 +62,7 @@ const PARSERS: &[Parser] = &[
     Parser {
         name: "jfr",
         run: java::fuzz,
-        seeds: || vec![join![include_bytes!("../../components/pyroscope/testdata/hot.jfr")]],
+        seeds: || vec![join![include_bytes!("../../crates/components/pyroscope/testdata/hot.jfr")]],
     },
     Parser {
         name: "elf",
@@ -142,8 +142,8 @@ fn zipkin_seeds() -> Vec<Vec<u8>> {
     let span =
         join![b"\x0a\0\x01", words(&[1]), b"\x0a\0\x04", words(&[2]), b"\x0f\0\x08\x0c\0\0\0\x01", tag];
     vec![
-        join![include_bytes!("../../components/otelcol/src/receiver/recorded/zipkin.json")],
-        join![include_bytes!("../../components/otelcol/src/receiver/recorded/zipkin.pb")],
+        join![include_bytes!("../../crates/components/otelcol/src/receiver/recorded/zipkin.json")],
+        join![include_bytes!("../../crates/components/otelcol/src/receiver/recorded/zipkin.pb")],
         join![v1_json],
         join![b"\x0c\0\0\0\x01", span, b"\0"],
     ]
@@ -151,9 +151,9 @@ fn zipkin_seeds() -> Vec<Vec<u8>> {
 
 fn jaeger_seeds() -> Vec<Vec<u8>> {
     vec![
-        join![include_bytes!("../../components/otelcol/src/receiver/recorded/jaeger.compact")],
-        join![include_bytes!("../../components/otelcol/src/receiver/recorded/jaeger.pb")],
-        join![include_bytes!("../../components/otelcol/src/receiver/recorded/jaeger.thrift")],
+        join![include_bytes!("../../crates/components/otelcol/src/receiver/recorded/jaeger.compact")],
+        join![include_bytes!("../../crates/components/otelcol/src/receiver/recorded/jaeger.pb")],
+        join![include_bytes!("../../crates/components/otelcol/src/receiver/recorded/jaeger.thrift")],
     ]
 }
 

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 fn examples() -> Vec<PathBuf> {
-    let families = Path::new(env!("CARGO_MANIFEST_DIR")).join("components");
+    let families = Path::new(env!("CARGO_MANIFEST_DIR")).join("crates/components");
     let dirs = std::fs::read_dir(families).unwrap().map(|family| family.unwrap().path().join("examples"));
     // Some crates implement part of a family and keep their examples with the rest of it.
     let files = dirs

@@ -16,7 +16,7 @@ const LOSS_WORDS: &str = "corrupt discard drop evict exceeded failed_ filtered i
 /// The prefixes of the collector's own metrics.
 const PREFIXES: [&str; 6] = ["collector_", "faro_", "loki_", "otelcol_", "prometheus_", "pyroscope_"];
 /// The directories with the code of the program.
-const SOURCE_DIRS: [&str; 4] = ["cluster", "components", "crates", "src"];
+const SOURCE_DIRS: [&str; 3] = ["cluster", "crates", "src"];
 /// The directories and files whose metric names are those of tests or of other programs.
 const SKIPPED_PATHS: [&str; 8] =
     ["benches", "benchmarks", "databases", "exporters", "loadtest", "testing", "tests", "tests.rs"];

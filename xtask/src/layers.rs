@@ -14,8 +14,9 @@ const LAYERS: &[&[&str]] = &[
     &["crates/clients"],
     &["crates/engines", "cluster"],
     &["crates/framework"],
-    &["components"],
+    &["crates/components"],
     &["crates/app"],
+    &["crates/tools"],
 ];
 
 /// Development crates may depend on any layer. Product crates may use them only as dev-dependencies.
@@ -24,7 +25,7 @@ const DEVELOPMENT: &[&str] = &["crates/testing", "tests", "xtask"];
 /// Dependencies that the layers would allow, as pairs of directories. Components must not depend on the
 /// runtime that hosts them, and the cluster must stay independent of the data that it distributes.
 const FORBIDDEN: &[(&str, &str)] =
-    &[("components", "crates/framework/runtime"), ("cluster", "crates/engines")];
+    &[("crates/components", "crates/framework/runtime"), ("cluster", "crates/engines")];
 
 /// Checks every normal and build dependency between workspace crates.
 ///
@@ -77,7 +78,7 @@ fn layer(directory: &Path) -> Option<usize> {
 
 /// Returns the component family that a crate belongs to.
 fn family(directory: &Path) -> Option<std::path::Component<'_>> {
-    directory.strip_prefix("components").ok()?.components().next()
+    directory.strip_prefix("crates/components").ok()?.components().next()
 }
 
 #[cfg(test)]
@@ -89,12 +90,14 @@ mod checks {
         for (from, to, expected) in [
             ("crates/framework/runtime", "crates/framework/component", true),
             ("", "crates/framework/runtime", true),
-            ("components/discovery", "crates/framework/component", true),
-            ("components/loki", "components/loki/stages", true),
+            ("crates/components/discovery", "crates/framework/component", true),
+            ("crates/components/loki", "crates/components/loki/stages", true),
             ("crates/testing/conformance", "crates/framework/runtime", true),
-            ("crates/framework/runtime", "components/discovery", false),
-            ("components/discovery", "components/prometheus", false),
-            ("components/discovery", "crates/framework/runtime", false),
+            ("crates/framework/runtime", "crates/components/discovery", false),
+            ("crates/components/discovery", "crates/components/prometheus", false),
+            ("crates/components/discovery", "crates/framework/runtime", false),
+            ("crates/tools/convert", "crates/framework/runtime", true),
+            ("crates/app/admin", "crates/tools/convert", false),
             ("cluster", "crates/engines/scrape", false),
             ("crates/base/model", "crates/clients/net", false),
             ("", "crates/testing/testkit", false),

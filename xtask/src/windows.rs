@@ -36,7 +36,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     }
 }
 
-/// Runs the tests in `components/exporters/windows_host/tests/wine`.
+/// Runs the tests in `crates/components/exporters/windows_host/tests/wine`.
 fn test_exporter() -> Result<()> {
     const PACKAGE: &str = "--package=windows_host";
 

@@ -37,8 +37,9 @@ pub fn write(repository: &Path, output: &Path) -> Result<()> {
     std::fs::create_dir_all(&pages)?;
     for registration in &registrations {
         let name = registration.name;
-        let example = read_file(repository, &format!("examples/{name}.alloy"))
-            .with_context(|| format!("{name} has no example: add components/*/examples/{name}.alloy"))?;
+        let example = read_file(repository, &format!("examples/{name}.alloy")).with_context(|| {
+            format!("{name} has no example: add crates/components/*/examples/{name}.alloy")
+        })?;
         let notes = read_file(repository, &format!("docs/{name}.md"));
         let metrics = metrics::table(registration, &example, &storage)?;
         let text = page(registration, &shared, &example, notes.as_deref(), &metrics);
@@ -51,7 +52,7 @@ pub fn write(repository: &Path, output: &Path) -> Result<()> {
 
 /// Reads the file at `path` in whichever component crate has it.
 pub(super) fn read_file(repository: &Path, path: &str) -> Option<String> {
-    let mut crates = std::fs::read_dir(repository.join("components")).ok()?.flatten();
+    let mut crates = std::fs::read_dir(repository.join("crates/components")).ok()?.flatten();
     crates.find_map(|entry| std::fs::read_to_string(entry.path().join(path)).ok())
 }
 

@@ -114,7 +114,7 @@ def node_loss(release: Release) -> str:
 
 
 def recorded_pages(program: str) -> list[bytes]:
-    text = sh(f"zstdcat {program}.txt.zst", REPOSITORY / "crates/app/loadtest/pages")
+    text = sh(f"zstdcat {program}.txt.zst", REPOSITORY / "crates/tools/loadtest/pages")
     return [gzip.compress(page.encode()) for page in text.split("# EOF\n")[:2]]
 
 

@@ -63,7 +63,7 @@ async fn squid_metrics_match_reference() {
 
 /// Converts the collector's built-in modules to the format of Debian's snmp_exporter.
 fn snmp_modules(names: &[&str]) -> String {
-    let compressed = include_bytes!("../../../components/exporters/src/snmp/modules.json.gz");
+    let compressed = include_bytes!("../../../crates/components/exporters/src/snmp/modules.json.gz");
     let mut text = String::new();
     flate2::read::GzDecoder::new(&compressed[..]).read_to_string(&mut text).unwrap();
     let all: Value = serde_json::from_str(&text).unwrap();

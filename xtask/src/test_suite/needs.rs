@@ -97,12 +97,12 @@ const NEEDS: &[(&str, &[Need])] = &[
     ("kafka::it real_brokers::", KAFKA),
     (
         "language_server::it neovim::",
-        &[Micromamba, Script("crates/app/language_server/tests/neovim/install")],
+        &[Micromamba, Script("crates/tools/language_server/tests/neovim/install")],
     ),
     ("pyroscope-components ebpf::tests::", &[Root, Go]),
     (
         "pyroscope-components java::tests::",
-        &[JDK, MAVEN, Script("components/pyroscope/testdata/install-async-profiler")],
+        &[JDK, MAVEN, Script("crates/components/pyroscope/testdata/install-async-profiler")],
     ),
 ];
 

@@ -254,7 +254,7 @@ fn collect_configurations(directory: &Path, paths: &mut Vec<PathBuf>) {
 fn examples_of_the_repository_cause_no_warning() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let mut paths = Vec::new();
-    for directory in ["components", "deploy", "examples"] {
+    for directory in ["crates/components", "deploy", "examples"] {
         collect_configurations(&repository.join(directory), &mut paths);
     }
     assert!(paths.len() > 150, "only {} examples", paths.len());
@@ -264,7 +264,7 @@ fn examples_of_the_repository_cause_no_warning() {
         let (file, _) = syntax::parse(&path.display().to_string(), &fs::read_to_string(&path).unwrap());
 
         // The example of a component ends with a variant of it, which is not connected.
-        let found = if path.starts_with(repository.join("components")) {
+        let found = if path.starts_with(repository.join("crates/components")) {
             config_lint::lint(&file).into_iter().collect()
         } else {
             config_lint::review_file(Diagnostics::new(), &file, &[], environment())

@@ -72,7 +72,7 @@ fn entries(directory: PathBuf) -> impl Iterator<Item = PathBuf> {
 fn examples() -> Vec<PathBuf> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let directories =
-        entries(root.join("components")).filter(|family| !family.ends_with("import")).chain([root]);
+        entries(root.join("crates/components")).filter(|family| !family.ends_with("import")).chain([root]);
     let files = directories.flat_map(|directory| entries(directory.join("examples")));
     let examples: Vec<_> = files.filter(|file| file.extension() == Some("alloy".as_ref())).collect();
     assert!(examples.len() > 150, "{examples:?}");

@@ -8,8 +8,7 @@ use testkit::server::{Server, build_response};
 
 use super::*;
 
-const KEY_FILE: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/clients/net/src/auth/google/test_key.pem");
+const KEY_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../clients/net/src/auth/google/test_key.pem");
 
 /// Sends two requests with these arguments. Returns the token URL and the form that the server received.
 async fn request_token(arguments: &str) -> (String, Vec<(String, String)>) {

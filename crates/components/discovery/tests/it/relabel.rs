@@ -90,7 +90,7 @@ async fn rejects_invalid_rules_with_alloy_messages() {
 
 #[tokio::test]
 async fn helm_preset_keeps_native_sidecars_and_drops_other_init_containers() {
-    let preset = include_str!("../../../../deploy/helm/collector/config/cluster.alloy");
+    let preset = include_str!("../../../../../deploy/helm/collector/config/cluster.alloy");
     let (_, rest) = preset.split_once("targets = discovery.kubernetes.pods.targets").unwrap();
     let (rules, _) = rest.split_once("\n}").unwrap();
 
