@@ -7,7 +7,7 @@ collectorCommon:
       # Set this to the registry that you pushed the image to.
       registry: registry.example
       repository: collector
-      tag: 1.3.0
+      tag: 2.0.0
 
     # The collector watches its own configuration.
     configReloader:

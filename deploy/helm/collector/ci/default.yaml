@@ -1,6 +1,6 @@
 # With no values set, the chart uses Alloy's defaults.
 # has: kind: DaemonSet
-# has: image: "collector:1.3.0"
+# has: image: "collector:2.0.0"
 # has: --storage.path=/tmp/alloy
 # has: minReadySeconds: 10
 # has: initialDelaySeconds: 10
