@@ -54,49 +54,51 @@
 //! to a peer) and [`Engine::disown`], and fences the node with [`Engine::disown_all`]. It also provides the
 //! phases, the permission for each slot and the clock, through [`Slots`] and [`Clock`]. Targets with the same
 //! URL and job but different labels share a key, and are owned, scraped and handed over together.
+//!
+//! # Layers
+//!
+//! Each directory imports only from those that precede it in this table. `tests/it/layers.rs` enforces that.
+//!
+//! | Layer | Directory | Contents |
+//! |---|---|---|
+//! | 1 | `identity` | The URL, key and ID of a target |
+//! | 1 | `settings` | The configuration of a job, its rules for series, and the formats to request |
+//! | 2 | [`series`] | The series state of a target, and the conversion of a body into batches |
+//! | 3 | [`fetch`] | One scrape over HTTP, its buffers and its errors |
+//! | 4 | `target` | One target: its labels, status, slots and handover state, and the events to log |
+//! | 5 | `engine` | A running job: its target set, schedule and metrics, and the registry of all jobs |
+//!
+//! The re-exports of this file are for other crates. Code in this crate names the directory of an item.
 
-mod address;
-mod config;
-mod continuation;
-pub mod declared_types;
 mod engine;
-mod failure_reason;
-mod failures;
 pub mod fetch;
-mod handover;
-mod inventory;
-mod journal;
-mod key;
-mod media_type;
-mod metrics;
-mod pool;
-mod protocol;
-mod registry;
+mod identity;
 pub mod series;
-mod slots;
+mod settings;
 mod target;
 #[cfg(test)]
 mod testing;
-mod zone;
 
-pub use address::{redact_label, redact_labels, redact_value, redacted_url, url};
-pub use config::{Config, ConfigError, DEFAULT_MAX_BODY_SIZE, ScrapeLimits};
-pub use continuation::{EndedTarget, ScrapedSeries};
-pub use engine::inspection::{JobInspector, ResponseExcerpt};
 pub use engine::{
-    AdmissionRecord, AdmissionStore, Dependencies, DropReason, DroppedTarget, Engine, JobOverview, Ownership,
-    ReleasedState, StopReason, SyncResult, TargetList, TargetStub,
+    AdmissionRecord, AdmissionStore, Dependencies, DropReason, DroppedTarget, Engine, JobInspector,
+    JobMetrics, JobOverview, LocalTargets, Metrics, PoolTargets, Registration, ReleasedState,
+    ResponseExcerpt, StopReason, Summaries, SyncResult, TargetKeys, TargetList, TargetRegistry, TargetSource,
+    TargetStub, omitted_targets,
 };
-pub use fetch::FailureKind;
-pub use handover::{Handover, HandoverError};
-pub use inventory::Inventory;
-pub use journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
-pub use key::{KeyAlias, KeyHint, KeyLabels};
-pub use metrics::{JobMetrics, Metrics, Summaries, omitted_targets};
-pub use protocol::{ContentTypeError, Escaping, ScrapeProtocol, UnknownProtocol};
-pub use registry::{LocalTargets, PoolTargets, Registration, TargetKeys, TargetRegistry, TargetSource};
+pub use fetch::{ContentTypeError, FailureKind};
+pub use identity::{
+    KeyAlias, KeyHint, KeyLabels, redact_label, redact_labels, redact_value, redacted_url, url,
+};
+pub use series::{Inventory, declared_types};
+pub use settings::{
+    Config, ConfigError, DEFAULT_MAX_BODY_SIZE, Escaping, Ownership, ScrapeLimits, ScrapeProtocol,
+    UnknownProtocol,
+};
 pub use sharding::ClaimKey;
-pub use slots::{
+pub use target::continuation::{EndedTarget, ScrapedSeries};
+pub use target::handover::{Handover, HandoverError};
+pub use target::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
+pub use target::slots::{
     Clock, NetworkState, PendingAdmissions, SeriesQuery, SlotNumber, Slots, StandaloneSlots, StatelessTarget,
     SystemClock,
 };

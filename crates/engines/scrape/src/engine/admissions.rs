@@ -12,7 +12,8 @@ use model::Layout;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::engine::ids::{ClaimKey, TargetId};
+use crate::engine::ids::ClaimKey;
+use crate::identity::TargetId;
 use crate::series::LimitState;
 
 /// How long admissions wait for the next scrape of their target. It is the time after which an absent series

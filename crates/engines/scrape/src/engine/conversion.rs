@@ -8,10 +8,10 @@ use std::sync::Arc;
 
 use model::{LabelsBuilder, LabelsList, LazyLabels, ListCache};
 
-use crate::config::Config;
 use crate::engine::candidates::Candidate;
 use crate::engine::list_order::{OrderChange, Rank, update_ranks};
 use crate::engine::stub::StubFactory;
+use crate::settings::Config;
 use crate::target::TargetError;
 
 /// The prefix of the labels that only describe a target.

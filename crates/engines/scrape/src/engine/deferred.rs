@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::engine::Shared;
 use crate::engine::ids::ClaimKey;
 use crate::engine::task::forward_batches;
-use crate::slots::NetworkState;
+use crate::target::slots::NetworkState;
 
 /// The maximum number of failures held per key. Beyond that, the oldest one is forwarded.
 const MAX_FAILURES: usize = 256;

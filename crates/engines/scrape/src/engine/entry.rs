@@ -10,17 +10,18 @@ use tokio::task::Id;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::engine::Ownership;
 use crate::engine::admissions::Snapshot;
-use crate::engine::ids::{ClaimKey, Generation, TargetId};
+use crate::engine::ids::{ClaimKey, Generation};
 use crate::engine::job::Job;
 use crate::engine::reporter::ReportRole;
-use crate::failure_reason::FailureSeries;
 use crate::fetch::Transport;
-use crate::handover::Handover;
-use crate::series::{LimitState, ReportOptions, ReportSeries, Rules, ScrapeTime, TargetSeries, claim_size};
-use crate::slots::{SlotNumber, Slots, Timetable};
+use crate::identity::TargetId;
+use crate::series::{LimitState, ReportOptions, ReportSeries, ScrapeTime, TargetSeries, claim_size};
+use crate::settings::{Ownership, Rules};
 use crate::target::Target;
+use crate::target::failure_reason::FailureSeries;
+use crate::target::handover::Handover;
+use crate::target::slots::{SlotNumber, Slots, Timetable};
 
 /// The entries by target ID. They are boxed, because up to half of a hash table is empty.
 pub(super) type ScheduleEntries = HashMap<TargetId, Box<ScheduleEntry>>;

@@ -8,9 +8,9 @@ use key_map::KeyMap;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::engine::candidates::Candidate;
-use crate::engine::ids::{ClaimKey, SortKey, TargetId};
+use crate::engine::ids::{ClaimKey, SortKey};
 use crate::engine::stub::{TargetReuse, TargetStub};
-use crate::key::KeyAlias;
+use crate::identity::{KeyAlias, TargetId};
 
 /// A candidate with its identity in the set.
 pub(super) struct Member {

@@ -12,7 +12,7 @@ use crate::engine::ids::ClaimKey;
 use crate::engine::job::Job;
 use crate::engine::target_list::TargetList;
 use crate::engine::{ReleasedState as State, StopReason};
-use crate::slots::SlotNumber;
+use crate::target::slots::SlotNumber;
 
 /// An ownership change for a key.
 #[derive(Debug)]

@@ -12,11 +12,9 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Engine;
 use super::job::Job;
-use crate::config::Config;
-use crate::fetch::{self, FetchOptions, RequestParts, ScrapeError, Transport, shared_headers};
-use crate::pool::BufferPool;
-use crate::protocol::ScrapeProtocol;
-use crate::series::{Rules, TargetSeries};
+use crate::fetch::{self, BufferPool, FetchOptions, RequestParts, ScrapeError, Transport, shared_headers};
+use crate::series::TargetSeries;
+use crate::settings::{Config, Rules, ScrapeProtocol};
 use crate::target::Target;
 
 /// The longest timeout. The result must reach another node within the 10 s of a peer request.

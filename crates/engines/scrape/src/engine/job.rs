@@ -4,11 +4,9 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 
-use crate::config::{Config, ConfigError};
-use crate::failures::FailureLog;
-use crate::fetch::{BodyLimit, FetchOptions, ScrapeError, Transport, shared_headers};
-use crate::metrics::{JobMetrics, Metrics};
-use crate::series::Rules;
+use crate::engine::metrics::{JobMetrics, Metrics};
+use crate::fetch::{BodyLimit, FailureLog, FetchOptions, ScrapeError, Transport, shared_headers};
+use crate::settings::{Config, ConfigError, Rules};
 use crate::target::Target;
 
 pub(super) struct Job {

@@ -4,8 +4,9 @@
 use hashbrown::HashMap;
 
 use crate::engine::entry::{ScheduleEntries, ScheduleEntry};
-use crate::engine::ids::{ClaimKey, TargetId};
-use crate::handover::Handover;
+use crate::engine::ids::ClaimKey;
+use crate::identity::TargetId;
+use crate::target::handover::Handover;
 
 #[derive(Default)]
 pub(super) struct LeavingTargets {

@@ -7,10 +7,10 @@ use std::time::Duration;
 use model::{Batch, Labels};
 use tokio::time::{sleep, timeout};
 
-use crate::continuation::{EndedTarget, ScrapedSeries};
 use crate::engine::Shared;
 use crate::engine::task::forward_batches;
 use crate::target::Target;
+use crate::target::continuation::{EndedTarget, ScrapedSeries};
 
 /// The delays between the checks of waiting markers, in seconds. Together they cover the first scrape of a
 /// new target at the default interval. The markers are sent after the last one.

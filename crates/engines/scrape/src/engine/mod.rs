@@ -13,15 +13,17 @@ mod deferred;
 mod driver;
 mod entry;
 mod group;
-pub(crate) mod ids;
+mod ids;
 mod inbox;
-pub(crate) mod inspection;
+mod inspection;
 mod job;
 mod leaving;
 mod list_order;
 mod markers;
+mod metrics;
 mod new_targets;
 mod owned;
+mod registry;
 mod release;
 mod release_window;
 mod reporter;
@@ -30,6 +32,7 @@ mod set;
 mod statuses;
 mod stub;
 mod succession;
+mod sync_result;
 mod target_list;
 mod task;
 #[cfg(test)]
@@ -40,7 +43,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use key_map::KeyMap;
 use memory::{Budget, Shrinkage};
 use model::flow::{Capacity, Consume, Samples};
 use model::{Labels, LabelsList, LazyLabels};
@@ -50,24 +52,25 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::config::{Config, ConfigError};
-use crate::continuation::EndedTarget;
-use crate::fetch::Transport;
-use crate::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
-use crate::metrics::Metrics;
-use crate::pool::BufferPool;
-use crate::slots::SlotNumber;
-use crate::slots::{Clock, Slots};
+use crate::fetch::{BufferPool, FailureKind, Transport};
+use crate::settings::{Config, ConfigError};
+use crate::target::continuation::EndedTarget;
+use crate::target::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
+use crate::target::slots::{Clock, SlotNumber, Slots};
 use crate::target::{Health, Target, TargetError};
 pub use admissions::{AdmissionRecord, AdmissionStore};
 use deferred::DeferredFailures;
 use driver::Driver;
 use ids::ClaimKey;
 use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
+pub use inspection::{JobInspector, ResponseExcerpt};
 use job::Job;
+pub use metrics::{JobMetrics, Metrics, Summaries, omitted_targets};
+pub use registry::{LocalTargets, PoolTargets, Registration, TargetKeys, TargetRegistry, TargetSource};
 use set::SetBuilder;
 use statuses::StatusCache;
 pub use stub::TargetStub;
+pub use sync_result::SyncResult;
 pub use target_list::TargetList;
 
 /// The dependencies of an engine.
@@ -85,16 +88,6 @@ pub struct Dependencies {
     pub metrics: Metrics,
 }
 
-/// Which targets of the set this node scrapes.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Ownership {
-    /// All of them.
-    #[default]
-    All,
-    /// The targets assigned with [`Engine::own`].
-    Assigned,
-}
-
 /// How long a stop waits for running scrapes. Most take far less, and a target that hangs must not use up the
 /// time for sending the queues.
 const FINISH_TIMEOUT: Duration = Duration::from_millis(500);
@@ -106,21 +99,6 @@ pub enum StopReason {
     Removed,
     /// This node after a restart, or another node, continues to scrape them, so no markers are sent.
     Continued,
-}
-
-/// The result of applying a list of discovered targets.
-#[derive(Debug, Default)]
-pub struct SyncResult {
-    /// The distinct target keys, each with its interval in milliseconds.
-    pub keys: KeyMap<u64>,
-    /// The number of targets. Several targets may share a key.
-    pub targets: usize,
-    /// The number of invalid label sets.
-    pub invalid: usize,
-    /// The number of label sets that duplicate another target.
-    pub duplicates: usize,
-    /// The number of label sets that were converted to targets because no result was cached.
-    pub converted: usize,
 }
 
 /// A discovered label set that is not scraped.
@@ -427,10 +405,19 @@ impl Engine {
     }
 
     /// Returns the targets that this node scrapes, in key order.
-    pub(crate) fn owned_targets(&self) -> Vec<Arc<Target>> {
+    fn owned_targets(&self) -> Vec<Arc<Target>> {
         let statuses = self.shared.statuses.read();
         let owned = statuses.iter().filter(|(.., summary)| summary.is_owned);
         owned.map(|(_, target, _)| target.clone()).collect()
+    }
+
+    /// The zones of the targets that this node scrapes, by key.
+    #[must_use]
+    pub fn zones(&self) -> Vec<(ClaimKey, Arc<str>)> {
+        self.owned_targets()
+            .iter()
+            .filter_map(|target| Some((target.claim_key(), target.zone()?.into())))
+            .collect()
     }
 
     /// Returns the number of targets, and those that this node scrapes or has just given up.
@@ -494,8 +481,7 @@ impl Engine {
             overview.down += usize::from(status.health == Health::Down);
             if status.health == Health::Down && overview.error.is_none() {
                 overview.error = Some(status.last_error.clone());
-                overview.error_kind =
-                    status.failure_kind.map_or(ErrorKind::Other, crate::FailureKind::error_kind);
+                overview.error_kind = status.failure_kind.map_or(ErrorKind::Other, FailureKind::error_kind);
                 overview.down_url = Some(target.url.clone());
             }
 

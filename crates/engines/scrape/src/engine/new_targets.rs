@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use hashbrown::{HashMap, HashSet};
 
-use crate::engine::ids::TargetId;
 use crate::engine::stub::TargetStub;
+use crate::identity::TargetId;
 
 /// The time allowed for discovery to deliver a job's initial targets, and for a cluster to assign a new
 /// target. It separates new targets, which count as churn, from those that are only new to this node.

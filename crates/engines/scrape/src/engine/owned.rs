@@ -4,7 +4,7 @@
 use prometheus::Gauge;
 
 use crate::engine::job::Job;
-use crate::metrics::Metrics;
+use crate::engine::metrics::Metrics;
 
 /// The number of owned targets and its metrics.
 #[derive(Default)]

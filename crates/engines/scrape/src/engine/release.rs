@@ -8,8 +8,8 @@ use crate::engine::entry::{ScheduleEntry, ScrapeState};
 use crate::engine::ids::ClaimKey;
 use crate::engine::inbox::ReleaseRequest;
 use crate::engine::release_window::WINDOW;
-use crate::handover::Handover;
-use crate::slots::SlotNumber;
+use crate::target::handover::Handover;
+use crate::target::slots::SlotNumber;
 
 /// The state collected from the targets of a key.
 pub(super) struct PendingRelease {

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::continuation::EndedTarget;
 use crate::engine::Shared;
 use crate::engine::markers::with_equal_labels;
 use crate::target::Target;
+use crate::target::continuation::EndedTarget;
 
 /// A target with this path always reports, which spares most targets a lookup that visits every job.
 const MAIN_PATH: &str = "/metrics";

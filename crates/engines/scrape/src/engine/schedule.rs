@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-use crate::engine::ids::{Generation, TargetId};
+use crate::engine::ids::Generation;
+use crate::identity::TargetId;
 
 /// A min-heap of due times. Obsolete items stay in the heap and are recognized by their generation.
 #[derive(Debug, Default)]

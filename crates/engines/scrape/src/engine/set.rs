@@ -10,8 +10,6 @@ use hashbrown::HashSet;
 use key_map::KeyMap;
 use model::{Labels, LabelsList};
 
-use crate::config::Config;
-use crate::continuation::EndedTarget;
 use crate::engine::candidates::{Candidate, CandidateIndex, GroupId};
 use crate::engine::conversion::{ConversionChanges, Conversions, Converted};
 use crate::engine::group::{Group, effective_key};
@@ -19,10 +17,12 @@ use crate::engine::ids::{ClaimKey, SortKey};
 use crate::engine::list_order::OrderChange;
 use crate::engine::stub::{TargetReuse, TargetStub};
 use crate::engine::target_list::TargetList;
-use crate::engine::{DropReason, DroppedTarget, Ownership, SyncResult};
-use crate::journal::{DroppedTargets, LabelCollision};
-use crate::key::{KeyAlias, KeyHint};
-use crate::slots::Slots;
+use crate::engine::{DropReason, DroppedTarget, SyncResult};
+use crate::identity::{KeyAlias, KeyHint, redact_labels};
+use crate::settings::{Config, Ownership};
+use crate::target::continuation::EndedTarget;
+use crate::target::journal::{DroppedTargets, LabelCollision};
+use crate::target::slots::Slots;
 use crate::target::{Target, TargetError};
 
 /// The maximum number of dropped label sets to list. All are counted.
@@ -98,7 +98,7 @@ impl Irregularities {
         let (labels, urls) = self.collisions.first_key_value()?;
         Some(LabelCollision {
             targets: self.collision_count,
-            labels: crate::redact_labels(labels),
+            labels: redact_labels(labels),
             urls: urls.clone(),
         })
     }

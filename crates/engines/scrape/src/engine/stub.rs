@@ -8,12 +8,12 @@ use model::{LabelsBuilder, LazyLabels};
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::config::Config;
 use crate::engine::candidates::GroupId;
-use crate::engine::ids::{ClaimKey, SortKey, TargetId};
+use crate::engine::ids::{ClaimKey, SortKey};
 use crate::engine::list_order::Rank;
-use crate::key::{KeyHint, key_hint};
-use crate::target::{Target, TargetError};
+use crate::identity::{KeyHint, TargetId};
+use crate::settings::Config;
+use crate::target::{Target, TargetError, key_hint};
 
 /// The identity of a target, and a reference to the data from which the [`Target`] can be built.
 pub struct TargetStub {

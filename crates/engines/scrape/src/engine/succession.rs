@@ -3,14 +3,15 @@
 
 use std::sync::Arc;
 
-use crate::continuation::EndedTarget;
+use crate::engine::Shared;
 use crate::engine::entry::ScheduleEntry;
 use crate::engine::job::Job;
 use crate::engine::markers::with_equal_labels;
-use crate::engine::{Ownership, Shared};
 use crate::series::LimitState;
-use crate::slots::StatelessTarget;
+use crate::settings::Ownership;
 use crate::target::Health;
+use crate::target::continuation::EndedTarget;
+use crate::target::slots::StatelessTarget;
 
 /// Requests the admitted series of an assigned target that starts without state. It may have had another key
 /// on another node, even if this node already holds its new key or has received a handover for it.

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 use key_map::KeyMap;
 
-use crate::config::Config;
 use crate::engine::ids::{ClaimKey, SortKey};
 use crate::engine::stub::{StubFactory, TargetStub};
+use crate::settings::Config;
 use crate::target::Target;
 
 /// The stubs of all targets of a job, in key order. Cloning takes constant time.

@@ -9,15 +9,15 @@ use model::Batch;
 use model::flow::{Capacity, Downstream as _};
 use tokio::time::Instant;
 
-use crate::continuation::{EndedTarget, is_marker_batch, without};
 use crate::engine::Shared;
 use crate::engine::deferred::DeferredFailure;
 use crate::engine::entry::{ScrapeState, attach_slot, describe_scrape};
 use crate::engine::markers::{omit_continued, with_equal_labels};
-use crate::failure_reason::{FailureReason, FailureSeries};
+use crate::engine::metrics::Metrics;
 use crate::fetch::{self, FailureKind, FetchOutcome, RequestParts, ScrapeError};
-use crate::metrics::Metrics;
 use crate::series::{ReportValues, SampleCounts, ScrapeTime, SeriesError};
+use crate::target::continuation::{EndedTarget, is_marker_batch, without};
+use crate::target::failure_reason::{FailureReason, FailureSeries};
 use crate::target::{Health, Target};
 use model::duration;
 

@@ -10,7 +10,7 @@ use http_body::Body;
 use http_body_util::BodyExt as _;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use super::ScrapeError;
+use super::error::ScrapeError;
 
 /// The maximum bytes of an unwanted body to drain for connection reuse. A longer body closes the connection.
 const MAX_DRAIN_BYTES: usize = 64 << 10;

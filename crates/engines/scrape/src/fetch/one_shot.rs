@@ -116,8 +116,8 @@ mod tests {
 
     use net::{DecodeError, Decoder, Encoding};
 
-    use super::super::OUTPUT_BUFFER_SIZE;
     use super::*;
+    use crate::fetch::pool::OUTPUT_BUFFER_SIZE;
 
     fn gzip(builder: GzBuilder, text: &[u8]) -> Vec<u8> {
         let mut encoder = builder.write(Vec::new(), Compression::default());

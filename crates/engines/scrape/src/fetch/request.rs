@@ -7,8 +7,8 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Uri, header};
 use http_body_util::Full;
 
-use crate::config::Config;
-use crate::protocol::accept;
+use super::negotiation::accept;
+use crate::settings::Config;
 
 /// The header that passes the scrape timeout to the target, in seconds.
 const TIMEOUT_HEADER: HeaderName = HeaderName::from_static("x-prometheus-scrape-timeout-seconds");

@@ -9,8 +9,7 @@ use http_body_util::Full;
 use model::Labels;
 
 use super::*;
-use crate::config::Config;
-use crate::series::Rules;
+use crate::settings::{Config, Rules};
 use crate::testing::{BodyEnd, ChunkedBody, Server, SimpleTransport, text};
 
 const LIMIT: u64 = 128 << 10;

@@ -14,14 +14,13 @@ use super::comments::CommentRun;
 use super::error::{SeriesError, truncate};
 use super::exclusion::Exclusion;
 use super::exemplars;
-use super::format::Format;
 use super::labels::{self, TypeAndUnit};
 use super::limit::Overflow;
 use super::new_series::ObjectId;
-use super::rules::Rules;
 use super::session::{DroppedCounts, SampleCounts};
 use super::state::TargetSeries;
 use super::timestamps;
+use crate::settings::{Format, Rules};
 
 /// The number of rows after the expected one that are checked before a full search. It makes a few vanished
 /// series cheap.

@@ -8,9 +8,9 @@ use model::{Histogram, LabelsBuilder};
 use super::comments::CommentRun;
 use super::details::DetailColumns;
 use super::families::MetadataTracker;
-use super::format::Format;
 use super::new_series::NewSeries;
 use super::timestamps::SampleStamp;
+use crate::settings::Format;
 
 /// The bit pattern of a missing value. Parsers never produce this NaN, because they normalize all scraped
 /// NaNs.

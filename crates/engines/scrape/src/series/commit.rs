@@ -13,13 +13,13 @@ use super::details;
 use super::exclusion::Exclusion;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars};
 use super::index::SeriesIndex;
+use super::inventory::count_by_metric;
 use super::layouts;
 use super::plan::LayoutPlan;
 use super::scrape_time::ScrapeTime;
 use super::session::ScrapeOutput;
 use super::state::{Rows, TargetSeries};
 use super::timestamps::{self, MAX_AGE_MS, SampleStamp};
-use crate::inventory::count_by_metric;
 
 /// Applies a scrape to the target's state, and returns its batches.
 pub(super) fn commit(mut appender: Appender<'_>) -> ScrapeOutput {

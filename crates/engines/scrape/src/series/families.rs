@@ -10,8 +10,8 @@ use std::sync::Arc;
 use exposition::Entry;
 use model::{Layout, Metadata, MetricType};
 
-use super::format::Format;
 use super::layouts::RowCursor;
+use crate::settings::Format;
 
 /// The source of the metadata for the following series.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]

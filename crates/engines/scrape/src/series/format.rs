@@ -1,4 +1,4 @@
-//! The body formats and their parsers. This is the only module that dispatches on the format.
+//! The parsers of the body formats. This is the only module that dispatches on the format.
 
 use std::borrow::Cow;
 
@@ -6,19 +6,7 @@ use exposition::{Error, Parser, ProtobufParser, Visitor};
 
 use super::appender::Appender;
 use super::error::SeriesError;
-use super::rules::Rules;
-
-/// A format that bodies are read in.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Format {
-    /// Prometheus' text format, 0.0.4 and 1.0.0.
-    #[default]
-    PrometheusText,
-    /// OpenMetrics as text, 0.0.1 and 1.0.0.
-    OpenMetrics,
-    /// Length-delimited messages of `io.prometheus.client.MetricFamily`.
-    Protobuf,
-}
+use crate::settings::{Format, Rules};
 
 impl Format {
     /// The text of a HELP entry with its escapes resolved.

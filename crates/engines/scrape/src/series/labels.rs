@@ -5,7 +5,8 @@ use exposition::LabelBuffer;
 use model::{Labels, LabelsBuilder, MetricType, labels::METRIC_NAME, relabel};
 
 use super::error::{SeriesError, truncate};
-use super::rules::{NameValidation, Rules};
+use crate::identity::redact_labels;
+use crate::settings::{NameValidation, Rules};
 
 /// The maximum number of labels per series, safely below the chunk limit of 32,767.
 pub(super) const MAX_LABELS: usize = 30_000;
@@ -192,7 +193,7 @@ fn is_valid_name(name: &str, kind: NameKind, scheme: NameValidation) -> bool {
 /// Returns an abbreviated and redacted series, for errors.
 pub(super) fn describe<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> Box<str> {
     let set: Labels = labels.take(8).collect();
-    crate::redact_labels(&set).to_string().chars().take(200).collect()
+    redact_labels(&set).to_string().chars().take(200).collect()
 }
 
 #[cfg(test)]

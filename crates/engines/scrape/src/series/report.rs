@@ -7,8 +7,9 @@ use model::{
 };
 
 use super::compaction::copy_layout;
-use crate::failure_reason::FAILURE_REASON_METRIC;
 
+/// The metric name of the series that exists while a target is down.
+pub(crate) const FAILURE_REASON_METRIC: &str = "scrape_failure_reason";
 /// Name, help and unit, in the order of [`ReportValues`]'s fields. The last three only with `extra_metrics`.
 const SERIES: [(&str, &str, &str); 8] = [
     ("up", "Whether the last scrape of the target succeeded (1) or failed (0).", "targets"),

@@ -8,8 +8,9 @@ use super::columns::{Columns, ExtraSample};
 use super::commit;
 use super::dropped_samples::DroppedSamples;
 use super::error::SeriesError;
-use super::format::{Format, Parsers};
+use super::format::Parsers;
 use super::state::TargetSeries;
+use crate::settings::Format;
 
 /// The sample counts of a scrape.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

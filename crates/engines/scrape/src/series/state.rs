@@ -11,17 +11,16 @@ use model::{Batch, Labels, Layout, stale::STALE_NAN_BITS};
 use super::body_order::BodyOrder;
 use super::comments::CommentCache;
 use super::compaction::Compaction;
+use super::declared_types::DeclaredTypes;
 use super::exemplars::{self, ExemplarCache, InheritedExemplars, SentExemplar};
-use super::format::Format;
 use super::index::SeriesIndex;
 use super::last_samples::LastSamples;
 use super::limit::Limiter;
 use super::report::{GeneratedSeries, ReportOptions};
-use super::rules::Rules;
 use super::scrape_time::ScrapeTime;
 use super::session::{Scratch, Session};
 use super::timestamps::SampleStamp;
-use crate::declared_types::DeclaredTypes;
+use crate::settings::{Format, Rules};
 
 /// The columns that identify the rows of a layout, with one entry per series. The replicas of an application
 /// share them, which also keeps them in the CPU's cache.

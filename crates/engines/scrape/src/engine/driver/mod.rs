@@ -20,7 +20,7 @@ use tokio::time::Instant;
 use crate::engine::compaction::relocate_entries;
 use crate::engine::concurrency::Concurrency;
 use crate::engine::entry::{PendingStale, ScheduleEntries, ScheduleEntry, ScrapeState, apply_handovers};
-use crate::engine::ids::{ClaimKey, Generation, TargetId};
+use crate::engine::ids::{ClaimKey, Generation};
 use crate::engine::inbox::{Command, PendingCommands, ReleaseRequest};
 use crate::engine::job::Job;
 use crate::engine::leaving::LeavingTargets;
@@ -32,10 +32,12 @@ use crate::engine::stub::TargetStub;
 use crate::engine::succession::fetch_predecessor;
 use crate::engine::target_list::{TargetChanges, TargetList};
 use crate::engine::task::forward_batches;
-use crate::engine::{Ownership, Shared, StopReason};
-use crate::handover::Handover;
-use crate::slots::SlotNumber;
+use crate::engine::{Shared, StopReason};
+use crate::identity::TargetId;
+use crate::settings::Ownership;
 use crate::target::Target;
+use crate::target::handover::Handover;
+use crate::target::slots::SlotNumber;
 
 /// The longest sleep of a driver that is not idle: the wall clock may be slewed meanwhile, or jump.
 const MAX_SLEEP_MS: i64 = 1000;

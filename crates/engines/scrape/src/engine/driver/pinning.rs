@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::{Driver, MAX_LEAVING_MS, MAX_SLEEP_MS};
-use crate::engine::ids::{SortKey, TargetId};
+use crate::engine::ids::SortKey;
 use crate::engine::stub::TargetStub;
+use crate::identity::TargetId;
 use crate::target::Target;
 
 impl Driver {

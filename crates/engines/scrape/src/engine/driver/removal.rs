@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use super::{Driver, MAX_LEAVING_MS};
-use crate::continuation::EndedTarget;
+use crate::engine::Shared;
 use crate::engine::entry::{PendingStale, ScheduleEntry, apply_handovers};
-use crate::engine::ids::{ClaimKey, TargetId};
+use crate::engine::ids::ClaimKey;
 use crate::engine::job::Job;
 use crate::engine::markers::forward_markers;
 use crate::engine::succession::pass_on_admissions;
 use crate::engine::task::forward_batches;
-use crate::engine::{Ownership, Shared};
+use crate::identity::TargetId;
+use crate::settings::Ownership;
+use crate::target::continuation::EndedTarget;
 
 impl Driver {
     /// Removes a target that has left the set.

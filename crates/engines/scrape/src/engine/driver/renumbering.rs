@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use super::Driver;
-use crate::continuation::EndedTarget;
-use crate::engine::Ownership;
 use crate::engine::entry::ScheduleEntry;
-use crate::engine::ids::TargetId;
 use crate::engine::stub::{TargetStub, UrlHash};
+use crate::identity::TargetId;
+use crate::settings::Ownership;
+use crate::target::continuation::EndedTarget;
 
 impl Driver {
     /// Moves the entries of renumbered targets, and removes the targets whose IDs they take.

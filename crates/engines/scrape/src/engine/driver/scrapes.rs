@@ -5,9 +5,10 @@ use tokio::task::{Id, JoinError};
 use super::Driver;
 use crate::engine::concurrency::admits_first_scrape;
 use crate::engine::entry::ScrapeState;
-use crate::engine::ids::{Generation, TargetId};
+use crate::engine::ids::Generation;
 use crate::engine::task::ScrapeTask;
-use crate::slots::SlotNumber;
+use crate::identity::TargetId;
+use crate::target::slots::SlotNumber;
 
 /// A scrape that starts at most this late uses its slot's nominal timestamp, like `ScrapeTimestampTolerance`
 /// in Prometheus.

@@ -1,8 +1,8 @@
 //! Tests the series that reports why a target is down.
 
 use super::*;
-use crate::failure_reason::{FailureReason, FailureSeries};
-use crate::series::Rules;
+use crate::settings::Rules;
+use crate::target::failure_reason::{FailureReason, FailureSeries};
 
 fn reporting() -> Config {
     Config { report_failure_reason: true, ..config() }

@@ -4,8 +4,8 @@ use prost::Message;
 use proto::client::{BucketSpan, Histogram, Metric, MetricFamily, MetricType};
 
 use super::*;
-use crate::protocol::ScrapeProtocol;
-use crate::series::{HistogramForms, Rules};
+use crate::series::HistogramForms;
+use crate::settings::{Rules, ScrapeProtocol};
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 pub(super) const PROTOBUF: &str =

@@ -2,7 +2,7 @@
 //! is late.
 
 use super::*;
-use crate::slots::StandaloneSlots;
+use crate::target::slots::StandaloneSlots;
 use crate::testing::Server;
 
 /// The scrape interval and timeout, far longer than a scrape takes on any machine.

@@ -36,7 +36,8 @@ use tokio::time::Instant;
 
 use super::*;
 use crate::fetch::{ResponseFuture, TransportError};
-use crate::slots::{NetworkState, SlotNumber, StatelessTarget};
+use crate::settings::Ownership;
+use crate::target::slots::{NetworkState, SlotNumber, StatelessTarget};
 use crate::testing::{BodyEnd, ChunkedBody, text};
 
 /// The virtual epoch: a round number of seconds.

@@ -1,7 +1,7 @@
 //! Arguments that change while the job runs.
 
 use super::*;
-use crate::series::Rules;
+use crate::settings::Rules;
 
 #[tokio::test(start_paused = true)]
 async fn interval_change_reschedules_slots() {

@@ -11,8 +11,8 @@ use model::Layout;
 use model::labels::{METRIC_NAME, hash_pairs};
 
 use super::appender::Appender;
-use super::rules::Rules;
 use super::state::TargetSeries;
+use crate::settings::Rules;
 use overflow::CandidateLimits;
 pub(super) use overflow::Overflow;
 pub use priority::{MetricSizes, Priority};

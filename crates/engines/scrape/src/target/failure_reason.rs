@@ -7,10 +7,8 @@ use model::{Labels, Layout, LayoutBuilder};
 use net::Step;
 
 use crate::fetch::{FailureKind, ScrapeError};
-use crate::series::SeriesError;
+use crate::series::{FAILURE_REASON_METRIC, SeriesError};
 
-/// The metric name of the series.
-pub(crate) const FAILURE_REASON_METRIC: &str = "scrape_failure_reason";
 const REASON_LABEL: &str = "reason";
 /// The name under which a target's own `reason` label is kept.
 const EXPORTED_REASON_LABEL: &str = "exported_reason";

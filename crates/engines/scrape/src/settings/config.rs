@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use net::ClassifiedError;
 
-use crate::engine::Ownership;
-use crate::key::KeyLabels;
-use crate::protocol::{Escaping, ScrapeProtocol};
-use crate::series::Rules;
+use super::protocol::{Escaping, ScrapeProtocol};
+use super::rules::Rules;
+use crate::identity::KeyLabels;
 
 /// The default of `--scrape.max-body-size`, the limit of a decoded body: 256 MiB.
 pub const DEFAULT_MAX_BODY_SIZE: u64 = 256 << 20;
@@ -91,6 +90,16 @@ impl Default for Config {
             replica_rank: 0,
         }
     }
+}
+
+/// Which targets of the set this node scrapes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Ownership {
+    /// All of them.
+    #[default]
+    All,
+    /// The targets assigned with [`Engine::own`](crate::Engine::own).
+    Assigned,
 }
 
 /// An invalid scrape job configuration.

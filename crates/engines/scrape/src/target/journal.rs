@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use hashbrown::HashMap;
 use model::Labels;
 
-use crate::engine::ids::TargetId;
+use crate::identity::TargetId;
 use crate::target::{Health, Target, TargetStatus};
 
 /// The number of single-target lines per kind and [`RATE_LIMIT_WINDOW`]. Beyond it, one line summarizes the

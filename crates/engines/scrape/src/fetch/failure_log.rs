@@ -13,7 +13,7 @@ use prometheus::IntCounter;
 use serde_json::json;
 use tokio::sync::mpsc::{self, Receiver, Sender, error::TrySendError};
 
-use crate::fetch::ScrapeError;
+use super::error::ScrapeError;
 
 /// The maximum number of buffered lines. Further lines are dropped and counted, so that a slow disk cannot
 /// delay scrapes.

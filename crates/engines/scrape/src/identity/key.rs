@@ -10,8 +10,7 @@ use std::time::Duration;
 use model::{Labels, LabelsBuilder};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::config::Config;
-use crate::target::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, Target, UNIX_SOCKET};
+use super::label_names::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, UNIX_SOCKET};
 
 /// The terminator of each name and value. This byte never occurs in UTF-8.
 const TERMINATOR: u8 = 0xff;
@@ -39,21 +38,10 @@ pub struct KeyHint {
 /// The identity that a target has inherited from an earlier configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyAlias {
-    /// Replaces [`Target::key`].
+    /// Replaces [`Target::key`](crate::Target::key).
     pub key: u64,
-    /// Becomes [`Target::domain`].
+    /// Becomes [`Target::domain`](crate::Target::domain).
     pub domain: Option<Arc<str>>,
-}
-
-/// Returns the identity of a target that has no alias yet.
-pub(crate) fn key_hint(target: &Target, discovered: &LabelsBuilder, config: &Config) -> KeyHint {
-    KeyHint {
-        series: match &config.replica {
-            Some((replica, _)) => target.labels.stable_hash_of(|name| name != replica),
-            None => target.id.0,
-        },
-        path: xxh3_64(discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path).as_bytes()),
-    }
 }
 
 /// The inputs of a key.

@@ -15,7 +15,7 @@ use byte_reader::{ByteReader as _, ReadError};
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Chunk, Labels, Layout, LayoutBuilder};
 
-use crate::engine::ids::TargetId;
+use crate::identity::TargetId;
 use crate::series::{LimitState, ScrapeTime, SentExemplar};
 use crate::target::MAX_LABELS;
 

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use crate::continuation::{EndedTarget, ScrapedSeries};
 use crate::engine::inspection::JobInspector;
 use crate::engine::{AdmissionStore, DroppedTarget, TargetList};
 use crate::target::Target;
+use crate::target::continuation::{EndedTarget, ScrapedSeries};
 use key_map::KeyMap;
 use model::Labels;
 use parking_lot::RwLock;

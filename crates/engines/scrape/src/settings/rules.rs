@@ -60,7 +60,7 @@ impl Rules {
     }
 
     /// Returns whether family metadata is needed.
-    pub(super) fn wants_families(&self) -> bool {
+    pub(crate) fn wants_families(&self) -> bool {
         self.honor_metadata || self.type_and_unit_labels
     }
 }

@@ -13,9 +13,9 @@ use sharding::ClaimKey;
 pub use sharding::slots::SlotNumber;
 use tokio::time::Instant;
 
-use crate::continuation::{EndedTarget, ScrapedSeries};
-use crate::key::{KeyAlias, KeyHint};
+use crate::identity::{KeyAlias, KeyHint};
 use crate::target::Target;
+use crate::target::continuation::{EndedTarget, ScrapedSeries};
 
 /// The wall clock that defines the slots.
 pub trait Clock: Send + Sync {

@@ -6,9 +6,12 @@ use std::sync::LazyLock;
 use net::Decoder;
 use parking_lot::Mutex;
 
-use crate::fetch::{OUTPUT_BUFFER_SIZE, OneShotInflater};
+use super::one_shot::OneShotInflater;
 use crate::series::Scratch;
 
+/// The size of an output buffer. Most bodies fit in one step, which matters because each further step copies
+/// 32 KiB of history.
+pub(super) const OUTPUT_BUFFER_SIZE: usize = 256 * 1024;
 /// The number of idle buffer sets that the process keeps.
 const MAX_IDLE_BUFFERS: usize = 8;
 /// The number of large bodies that can be inflated in one step at a time. Further ones are streamed.

@@ -1,10 +1,8 @@
 //! Determines a target's zone from its labels. The cluster prefers a node with the same `--cluster.zone`.
 
-use std::sync::Arc;
-
 use model::LabelsBuilder;
 
-use crate::{ClaimKey, Engine, Target};
+use crate::target::Target;
 
 /// The zone labels in order of precedence: the explicit label, discovery labels (see Prometheus'
 /// configuration reference), and common relabelled names.
@@ -22,17 +20,6 @@ const LABELS: [&str; 12] = [
     "availability_zone",
     "zone",
 ];
-
-impl Engine {
-    /// The zones of the targets that this node scrapes, by key.
-    #[must_use]
-    pub fn zones(&self) -> Vec<(ClaimKey, Arc<str>)> {
-        self.owned_targets()
-            .iter()
-            .filter_map(|target| Some((target.claim_key(), target.zone()?.into())))
-            .collect()
-    }
-}
 
 impl Target {
     /// Returns the target's zone, if its labels specify one.

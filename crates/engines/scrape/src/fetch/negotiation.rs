@@ -1,131 +1,15 @@
 //! Content negotiation for exposition formats: the `Accept` header and the response's `Content-Type`.
 
-use std::fmt;
-use std::str::FromStr;
-
-use crate::media_type;
-use crate::series::Format;
-
-/// A format that can be requested from a target. The names match `scrape_protocols`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(missing_docs)] // the names are self-explanatory
-pub enum ScrapeProtocol {
-    PrometheusProto,
-    OpenMetricsText1_0_0,
-    OpenMetricsText0_0_1,
-    PrometheusText1_0_0,
-    PrometheusText0_0_4,
-}
-
-/// All formats with their names and media types.
-const PROTOCOLS: [(ScrapeProtocol, &str, &str); 5] = [
-    (
-        ScrapeProtocol::PrometheusProto,
-        "PrometheusProto",
-        "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited",
-    ),
-    (
-        ScrapeProtocol::OpenMetricsText1_0_0,
-        "OpenMetricsText1.0.0",
-        "application/openmetrics-text;version=1.0.0",
-    ),
-    (
-        ScrapeProtocol::OpenMetricsText0_0_1,
-        "OpenMetricsText0.0.1",
-        "application/openmetrics-text;version=0.0.1",
-    ),
-    (ScrapeProtocol::PrometheusText1_0_0, "PrometheusText1.0.0", "text/plain;version=1.0.0"),
-    (ScrapeProtocol::PrometheusText0_0_4, "PrometheusText0.0.4", "text/plain;version=0.0.4"),
-];
-
-impl ScrapeProtocol {
-    /// Alloy's default of `scrape_protocols`.
-    pub const DEFAULT: [Self; 4] = [
-        Self::OpenMetricsText1_0_0,
-        Self::OpenMetricsText0_0_1,
-        Self::PrometheusText1_0_0,
-        Self::PrometheusText0_0_4,
-    ];
-
-    /// Returns the parser format for this protocol.
-    #[must_use]
-    pub fn format(self) -> Format {
-        match self {
-            Self::PrometheusProto => Format::Protobuf,
-            Self::OpenMetricsText1_0_0 | Self::OpenMetricsText0_0_1 => Format::OpenMetrics,
-            Self::PrometheusText1_0_0 | Self::PrometheusText0_0_4 => Format::PrometheusText,
-        }
-    }
-
-    fn media_type(self) -> &'static str {
-        let (media_type, _) = self.table_entry().2.split_once(';').unwrap_or((self.table_entry().2, ""));
-        media_type
-    }
-
-    fn table_entry(self) -> &'static (Self, &'static str, &'static str) {
-        PROTOCOLS.iter().find(|(protocol, ..)| *protocol == self).unwrap_or(&PROTOCOLS[4])
-    }
-}
-
-impl fmt::Display for ScrapeProtocol {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.table_entry().1)
-    }
-}
-
-/// An unknown protocol name.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "unknown scrape protocol {0:?}, supported: OpenMetricsText0.0.1, OpenMetricsText1.0.0, PrometheusProto, PrometheusText0.0.4, PrometheusText1.0.0"
-)]
-pub struct UnknownProtocol(String);
-
-impl FromStr for ScrapeProtocol {
-    type Err = UnknownProtocol;
-
-    fn from_str(name: &str) -> Result<Self, UnknownProtocol> {
-        PROTOCOLS
-            .iter()
-            .find(|(_, candidate, _)| *candidate == name)
-            .map(|table_entry| table_entry.0)
-            .ok_or_else(|| UnknownProtocol(name.to_owned()))
-    }
-}
-
-/// The escaping of names that are invalid in the legacy scheme, as set by `metric_name_escaping_scheme`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-#[allow(missing_docs)] // the names are self-explanatory
-pub enum Escaping {
-    AllowUtf8,
-    #[default]
-    Underscores,
-    Dots,
-    Values,
-}
-
-impl Escaping {
-    /// All schemes.
-    pub const ALL: [Self; 4] = [Self::AllowUtf8, Self::Underscores, Self::Dots, Self::Values];
-
-    /// The scheme's name in the `Accept` header and in the configuration.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::AllowUtf8 => "allow-utf-8",
-            Self::Underscores => "underscores",
-            Self::Dots => "dots",
-            Self::Values => "values",
-        }
-    }
-}
+use super::media_type;
+use crate::settings::{Escaping, Format, ScrapeProtocol};
 
 /// Builds the `Accept` header as Prometheus does: the formats with decreasing weights, followed by `*/*`.
 pub(crate) fn accept(protocols: &[ScrapeProtocol], escaping: Escaping) -> String {
-    let mut weight = PROTOCOLS.len() + 1;
+    let mut weight = ScrapeProtocol::COUNT + 1;
     let mut header = String::new();
 
     for protocol in protocols {
-        header.push_str(protocol.table_entry().2);
+        header.push_str(protocol.content_type());
         // Older versions of the formats have no escaping.
         if matches!(protocol, ScrapeProtocol::PrometheusText1_0_0 | ScrapeProtocol::OpenMetricsText1_0_0) {
             header.push_str(";escaping=");
@@ -166,16 +50,12 @@ pub(crate) fn check_content_type(
     let header = header.unwrap_or_default();
     let media_type = media_type::parse(header);
 
-    match (media_type.and_then(find_protocol).or(fallback), media_type) {
+    match (media_type.and_then(ScrapeProtocol::of_media_type).or(fallback), media_type) {
         (Some(protocol), _) => Ok(protocol.format()),
         (None, _) if header.is_empty() => Err(ContentTypeError::Blank),
         (None, None) => Err(ContentTypeError::Invalid(excerpt(header))),
         (None, Some(_)) => Err(ContentTypeError::Unsupported(excerpt(header))),
     }
-}
-
-fn find_protocol(media_type: &str) -> Option<ScrapeProtocol> {
-    PROTOCOLS.iter().find(|row| row.0.media_type().eq_ignore_ascii_case(media_type)).map(|row| row.0)
 }
 
 /// Shortens a header for an error message, because the target controls its length.
@@ -186,21 +66,6 @@ fn excerpt(header: &str) -> Box<str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn protocol_names_round_trip() {
-        for (protocol, name, _) in PROTOCOLS {
-            assert_eq!(name.parse(), Ok(protocol));
-            assert_eq!(protocol.to_string(), name);
-        }
-        assert!(
-            "text"
-                .parse::<ScrapeProtocol>()
-                .unwrap_err()
-                .to_string()
-                .starts_with("unknown scrape protocol \"text\"")
-        );
-    }
 
     #[test]
     fn accept_header_matches_prometheus() {
@@ -216,7 +81,7 @@ mod tests {
             accept(&ScrapeProtocol::DEFAULT, Escaping::Underscores),
             format!("{},{text}", open_metrics([6, 5]))
         );
-        let all: Vec<ScrapeProtocol> = PROTOCOLS.map(|row| row.0).to_vec();
+        let all = [&[ScrapeProtocol::PrometheusProto][..], &ScrapeProtocol::DEFAULT].concat();
         let proto = "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited;q=0.6";
         let text =
             "text/plain;version=1.0.0;escaping=underscores;q=0.3,text/plain;version=0.0.4;q=0.2,*/*;q=0.1";

@@ -6,8 +6,7 @@ use std::sync::Arc;
 use model::stale::is_stale;
 use model::{Batch, Labels, SeriesRef};
 
-use crate::failure_reason::FAILURE_REASON_METRIC;
-use crate::series::is_report_series;
+use crate::series::{FAILURE_REASON_METRIC, is_report_series};
 use crate::target::Target;
 
 /// A target that its job no longer has.

@@ -1,4 +1,13 @@
-//! Builds a target from a discovered label set, as Prometheus does, and holds its scrape status.
+//! One target: how it is built from a discovered label set, as in Prometheus, and its status, slots and
+//! handover state. The engine manages the set of targets.
+
+pub(crate) mod continuation;
+pub(crate) mod failure_reason;
+pub(crate) mod handover;
+pub(crate) mod journal;
+pub(crate) mod slots;
+mod status;
+mod zone;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -6,28 +15,19 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use http::Uri;
-use model::flow::Capacity;
 use model::relabel::{NameScheme, is_valid_label_name};
-use model::{Batch, Labels, LabelsBuilder, LazyLabels, ScrapedTarget};
-use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
+use model::{Batch, Labels, LabelsBuilder, LazyLabels, ScrapedTarget, duration};
+use sharding::ClaimKey;
 use syntax::Secret;
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::ClaimKey;
-use crate::address::{redact_value, redacted_url, url};
-use crate::config::Config;
-use crate::engine::ids::TargetId;
-use crate::fetch::FailureKind;
-use crate::inventory::Inventory;
-use crate::key::KeyParts;
-use crate::series::{HistogramForms, LimitState, NameValidation};
-use model::duration;
+use crate::identity::label_names::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, UNIX_SOCKET};
+use crate::identity::{KeyHint, KeyParts, TargetId, redact_value, redacted_url, url};
+use crate::series::HistogramForms;
+use crate::settings::{Config, NameValidation};
+use status::StatusCell;
+pub use status::{Health, TargetStatus};
 
-pub(crate) const ADDRESS: &str = "__address__";
-pub(crate) const SCHEME: &str = "__scheme__";
-pub(crate) const METRICS_PATH: &str = "__metrics_path__";
-pub(crate) const PARAM: &str = "__param_";
-pub(crate) const INTERVAL: &str = "__scrape_interval__";
-pub(crate) const UNIX_SOCKET: &str = "__unix_socket__";
 const TIMEOUT: &str = "__scrape_timeout__";
 const SERIES_LIMIT: &str = "__series_limit__";
 const SCRAPE_NATIVE: &str = "__scrape_native_histograms__";
@@ -35,7 +35,6 @@ const SCRAPE_CLASSIC: &str = "__always_scrape_classic_histograms__";
 const CONVERT_CLASSIC: &str = "__convert_classic_histograms_to_nhcb__";
 /// The prefix of internal labels, which are not added to series.
 const RESERVED: &str = "__";
-pub(crate) const JOB: &str = "job";
 const INSTANCE: &str = "instance";
 
 /// The maximum number of target labels. It is far above real use, and fits into every series.
@@ -83,127 +82,6 @@ pub enum TargetError {
     /// The target has too many labels.
     #[error("{0} labels exceed the maximum of 1000")]
     Labels(usize),
-}
-
-/// The health of a target, based on its last scrape.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub enum Health {
-    /// It has not been scraped here.
-    #[default]
-    Unknown,
-    /// The last scrape succeeded.
-    Up,
-    /// The last scrape failed.
-    Down,
-}
-
-impl Health {
-    /// The name that Prometheus' API uses.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Unknown => "unknown",
-            Self::Up => "up",
-            Self::Down => "down",
-        }
-    }
-}
-
-/// The scrape status of a target on this node.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct TargetStatus {
-    /// The result of the last scrape.
-    pub health: Health,
-    /// When the health last changed on this node, in milliseconds since the epoch, or 0 before the first
-    /// scrape.
-    pub health_changed_at: i64,
-    /// Why the last scrape failed, empty if it didn't.
-    pub last_error: Box<str>,
-    /// The kind of that failure, if it has a known remedy.
-    pub failure_kind: Option<FailureKind>,
-    /// Describes the samples that the last successful scrape dropped. Empty if there were none.
-    pub warning: Box<str>,
-    /// When the last scrape began, in milliseconds since the epoch; 0 if there was none.
-    pub last_scrape: i64,
-    /// The number of scrapes on this node.
-    pub scrapes: u32,
-    /// How many of them have failed.
-    pub failures: u32,
-    /// The duration of the last scrape.
-    pub last_duration: Duration,
-    /// Samples in its body. After a handover, the previous owner's count until the first scrape here.
-    pub samples: usize,
-    /// The memory that its series need, also while it yields.
-    pub memory_bytes: usize,
-    /// Decoded bytes of its body, −1 if it was too large.
-    pub body_size: i64,
-    /// Whether this node scrapes the target.
-    pub owned: bool,
-    /// Whether the target is moving to another node, which takes it when the running scrape has finished.
-    pub is_releasing: bool,
-    /// The downstream state, if the queues had no capacity for the last scrape.
-    pub backpressure: Option<Capacity>,
-    /// The series and their churn, from the first scrape here until this node stops scraping the target.
-    pub inventory: Option<Arc<Inventory>>,
-    /// The admitted series of a target that this one has replaced, until the next scrape uses them.
-    pub inherited_admissions: Option<Arc<LimitState>>,
-}
-
-/// The fixed cost of a scrape (request, response and bookkeeping), expressed in samples.
-const SCRAPE_COST_IN_SAMPLES: u64 = 100;
-
-impl TargetStatus {
-    /// Records that this node no longer scrapes the target, and releases its layouts.
-    pub(crate) fn disown(&mut self) {
-        self.owned = false;
-        self.inventory = None;
-        self.inherited_admissions = None;
-    }
-
-    /// The samples per scrape that count towards this node's load. A moving target counts on one node at a
-    /// time.
-    #[must_use]
-    pub fn load_samples(&self) -> usize {
-        if self.owned || self.is_releasing { self.samples } else { 0 }
-    }
-
-    /// Returns the target's load at this interval in samples per minute, or `None` if its size is unknown
-    /// or its last scrape failed without yielding. A cluster uses it to balance targets.
-    #[must_use]
-    pub fn load_per_minute(&self, interval: Duration) -> Option<u64> {
-        let interval_ms = u64::try_from(interval.as_millis()).unwrap_or(u64::MAX).max(1);
-
-        // Inherited series already take memory. Without their load, the node would seem to have little
-        // capacity, and its new targets would move back.
-        let is_inherited = self.health == Health::Unknown && self.samples > 0;
-
-        (self.health == Health::Up || is_inherited || self.failure_kind == Some(FailureKind::Yielded))
-            .then(|| (self.samples as u64 + SCRAPE_COST_IN_SAMPLES) * 60_000 / interval_ms)
-    }
-}
-
-/// The status of a target. It is allocated on its first change, because other nodes scrape most targets.
-#[derive(Debug, Default)]
-pub(crate) struct StatusCell(Mutex<Option<Box<TargetStatus>>>);
-
-impl StatusCell {
-    /// Locks the status for a change.
-    pub(crate) fn lock(&self) -> MappedMutexGuard<'_, TargetStatus> {
-        MutexGuard::map(self.0.lock(), |status| &mut **status.get_or_insert_default())
-    }
-
-    /// Moves the status to new memory.
-    pub(crate) fn relocate(&self) {
-        let mut cell = self.0.lock();
-        let Some(status) = cell.as_deref() else { return };
-
-        let inventory = status.inventory.as_deref().cloned().map(Arc::new);
-        *cell = Some(Box::new(TargetStatus { inventory, ..status.clone() }));
-    }
-
-    pub(crate) fn read<R>(&self, read: impl FnOnce(&TargetStatus) -> R) -> R {
-        read(self.0.lock().as_deref().unwrap_or(&TargetStatus::default()))
-    }
 }
 
 /// A target that can be scraped.
@@ -368,7 +246,7 @@ impl Target {
     /// Replaces the status, for tests of code that displays targets.
     #[must_use]
     pub fn with_status(self, status: TargetStatus) -> Self {
-        Self { status: Arc::new(StatusCell(Mutex::new(Some(Box::new(status))))), ..self }
+        Self { status: Arc::new(StatusCell::new(status)), ..self }
     }
 
     /// Returns the scrape status.
@@ -421,6 +299,17 @@ impl Target {
             && self.unix_socket() == other.unix_socket()
             && (labels, label_warning, url, secret_url)
                 == (&other.labels, &other.label_warning, &other.url, &other.secret_url)
+    }
+}
+
+/// Returns the identity of a target that has no alias yet.
+pub(crate) fn key_hint(target: &Target, discovered: &LabelsBuilder, config: &Config) -> KeyHint {
+    KeyHint {
+        series: match &config.replica {
+            Some((replica, _)) => target.labels.stable_hash_of(|name| name != replica),
+            None => target.id.0,
+        },
+        path: xxh3_64(discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path).as_bytes()),
     }
 }
 
@@ -545,7 +434,7 @@ fn public_labels(discovered: &LabelsBuilder, config: &Config, address: &str) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::series::Rules;
+    use crate::settings::Rules;
 
     fn config() -> Config {
         Config { job_name: "jobs".to_owned(), ..Config::default() }

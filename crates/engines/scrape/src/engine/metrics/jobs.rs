@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use prometheus::{CounterVec, Gauge, GaugeVec, HistogramVec};
 
 use super::{Metrics, Registrar, Summaries};
-use crate::engine::SyncResult;
+use crate::engine::sync_result::SyncResult;
 
 /// The sum of [`JobState::omitted`] over all components.
 static OMITTED_TARGETS: AtomicUsize = AtomicUsize::new(0);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use model::Layout;
 
-use crate::declared_types::DeclaredTypes;
+use super::declared_types::DeclaredTypes;
 
 /// Churn is counted in periods of this length.
 const PERIOD_MS: i64 = 10 * 60 * 1000;
