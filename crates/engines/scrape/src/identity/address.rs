@@ -3,10 +3,24 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 use model::Labels;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use syntax::is_secret_parameter;
+
+/// The characters that Go escapes in the name or value of a parameter.
+const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+/// The characters that Go escapes in a path.
+const PATH: &AsciiSet = &QUERY
+    .remove(b'$')
+    .remove(b'&')
+    .remove(b'+')
+    .remove(b',')
+    .remove(b'/')
+    .remove(b':')
+    .remove(b';')
+    .remove(b'=')
+    .remove(b'@');
 
 /// Returns `scheme://address/path?params`, with the parameters in name order.
 #[must_use]
@@ -15,7 +29,7 @@ pub fn url(scheme: &str, address: &str, path: &str, params: &BTreeMap<&str, Vec<
     if !path.is_empty() && !path.starts_with('/') {
         url.push('/');
     }
-    escape(path, |byte| b"$&+,/:;=@".contains(&byte), &mut url);
+    url.extend(utf8_percent_encode(path, PATH));
 
     let pairs = params.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
     for (index, (name, value)) in pairs.enumerate() {
@@ -90,17 +104,7 @@ fn escape_query(text: &str, into: &mut String) {
         if index > 0 {
             into.push('+');
         }
-        escape(part, |_| false, into);
-    }
-}
-
-fn escape(text: &str, allowed: impl Fn(u8) -> bool, into: &mut String) {
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) || allowed(byte) {
-            into.push(byte as char);
-        } else {
-            let _ = write!(into, "%{byte:02X}");
-        }
+        into.extend(utf8_percent_encode(part, QUERY));
     }
 }
 
@@ -118,6 +122,25 @@ mod tests {
         ] {
             let labels: Labels = [("a", value)].into_iter().collect();
             assert_eq!(redact_labels(&labels).get("a"), Some(expected));
+        }
+    }
+
+    #[test]
+    fn only_characters_that_go_allows_stay_unescaped() {
+        for byte in 0..=127 {
+            let text = char::from(byte).to_string();
+            let escaped_unless = |allowed: &[u8]| {
+                let is_allowed = byte.is_ascii_alphanumeric() || allowed.contains(&byte);
+                if is_allowed { text.clone() } else { format!("%{byte:02X}") }
+            };
+            let path = escaped_unless(b"-_.~$&+,/:;=@");
+            let query = if byte == b' ' { "+".to_owned() } else { escaped_unless(b"-_.~") };
+
+            let params = BTreeMap::from([(&*text, vec![&*text])]);
+            assert_eq!(
+                url("http", "h", &format!("/{text}"), &params),
+                format!("http://h/{path}?{query}={query}")
+            );
         }
     }
 
