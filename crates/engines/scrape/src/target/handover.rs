@@ -4,22 +4,23 @@
 //!
 //! The latest exemplars of a target are stored as an additional chunk without series. Its first symbol is
 //! [`EXEMPLARS`], and each further symbol is one exemplar as five hexadecimal numbers separated by spaces.
-//! Releases that do not know this chunk read it as an empty one, so they still accept the rest of the state.
 //! A chunk of the same form with the symbols [`SAMPLES`] and a decimal number holds [`Handover::samples`].
 //! Another one holds [`Handover::limit`]: [`LIMIT`], then the hour, the count and the hashes in hexadecimal.
 //! The next one has [`LIMIT_HISTORY`], the time of the first admission and 1 if series are rejected.
+//! The decoder ignores a chunk without series whose first symbol it does not know.
 
 use std::sync::Arc;
 
 use byte_reader::{ByteReader as _, ReadError};
 use bytes::{BufMut, Bytes, BytesMut};
 use model::{Chunk, Labels, Layout, LayoutBuilder};
+use prost::encoding::encode_varint;
 
 use crate::identity::TargetId;
 use crate::series::{LimitState, ScrapeTime, SentExemplar};
 use crate::target::MAX_LABELS;
 
-/// The format version, which is the first byte. Version 1 held one target without its labels.
+/// The format version, which is the first byte.
 const VERSION: u8 = 2;
 /// The maximum ratio of the label text that the series refer to and the size of the state. It bounds the
 /// decoding time. The 512 series of a chunk can share a symbol, so this allows eight uses per series.
@@ -30,7 +31,7 @@ const EXEMPLARS: &str = "exemplars";
 const SAMPLES: &str = "samples";
 /// The first symbol of the chunk that holds the state of the series limits.
 const LIMIT: &str = "limit";
-/// The first symbol of the chunk that holds the fields of that state which 1.0.0 does not have.
+/// The first symbol of the chunk that holds [`LimitState::since`] and [`LimitState::is_exceeded`].
 const LIMIT_HISTORY: &str = "history";
 
 /// The state of a target that moves between nodes.
@@ -71,7 +72,7 @@ impl Handover {
     pub fn encode(targets: &[Self], max: usize) -> Option<Bytes> {
         let mut out = BytesMut::new();
         out.put_u8(VERSION);
-        put_varint(&mut out, targets.len() as u64);
+        encode_varint(targets.len() as u64, &mut out);
         for target in targets {
             target.encode_head(&mut out);
         }
@@ -111,7 +112,7 @@ impl Handover {
 
             if !fits {
                 out.truncate(start);
-                put_varint(&mut out, 0);
+                encode_varint(0, &mut out);
             }
 
             remaining -= out.len() - start - 1;
@@ -122,7 +123,7 @@ impl Handover {
     fn encode_head(&self, out: &mut BytesMut) {
         out.put_u64(self.id.0);
         out.put_i64(self.last_timestamp.to_millis());
-        put_varint(out, self.labels.len() as u64);
+        encode_varint(self.labels.len() as u64, out);
         for text in self.labels.iter().flat_map(|(name, value)| [name, value]) {
             put_str(out, text);
         }
@@ -141,13 +142,13 @@ impl Handover {
         let samples = self.samples.filter(|samples| *samples != self.live.len());
         let limit_chunks = self.limit.as_ref().map_or(0, |limit| 1 + u64::from(limit.since.is_some()));
         let extra_chunks = u64::from(!exemplars.is_empty()) + u64::from(samples.is_some()) + limit_chunks;
-        put_varint(out, self.live.chunks().len() as u64 + extra_chunks);
+        encode_varint(self.live.chunks().len() as u64 + extra_chunks, out);
 
         if let Some(samples) = samples {
-            put_varint(out, 2);
+            encode_varint(2, out);
             put_str(out, SAMPLES);
             put_str(out, &samples.to_string());
-            put_varint(out, 0);
+            encode_varint(0, out);
         }
         if let Some(limit) = &self.limit {
             encode_limit(limit, out);
@@ -188,7 +189,7 @@ impl Handover {
             }
             target.live = Arc::new(builder.finish());
 
-            // 1.0.0 sends no time with its admitted series. No stored record may replace them as older.
+            // Series without a time of admission count as the oldest, so that no stored record replaces them.
             if let Some(limit) = &mut target.limit
                 && !(target.live.is_empty() && limit.admitted.is_empty())
             {
@@ -241,43 +242,43 @@ fn push_label<'a>(
 }
 
 fn encode_chunk(chunk: &Chunk, out: &mut BytesMut) {
-    put_varint(out, chunk.symbol_count() as u64);
+    encode_varint(chunk.symbol_count() as u64, out);
     for symbol in 0..chunk.symbol_count() {
         put_str(out, chunk.symbol(symbol as u16));
     }
-    put_varint(out, chunk.len() as u64);
+    encode_varint(chunk.len() as u64, out);
     for series in chunk.iter() {
-        put_varint(out, series.symbols().len() as u64);
+        encode_varint(series.symbols().len() as u64, out);
         for (name, value) in series.symbols() {
-            put_varint(out, u64::from(name));
-            put_varint(out, u64::from(value));
+            encode_varint(u64::from(name), out);
+            encode_varint(u64::from(value), out);
         }
     }
 }
 
 fn encode_exemplars(exemplars: &[SentExemplar], out: &mut BytesMut) {
-    put_varint(out, exemplars.len() as u64 + 1);
+    encode_varint(exemplars.len() as u64 + 1, out);
     put_str(out, EXEMPLARS);
     for exemplar in exemplars {
         put_str(out, &exemplar.to_words().map(|word| format!("{word:x}")).join(" "));
     }
-    put_varint(out, 0);
+    encode_varint(0, out);
 }
 
 fn encode_limit(limit: &LimitState, out: &mut BytesMut) {
-    put_varint(out, limit.admitted.len() as u64 + 3);
+    encode_varint(limit.admitted.len() as u64 + 3, out);
     put_str(out, LIMIT);
     for word in [limit.hour.cast_unsigned(), limit.added as u64].iter().chain(&limit.admitted) {
         put_str(out, &format!("{word:x}"));
     }
-    put_varint(out, 0);
+    encode_varint(0, out);
 
     if let Some(since) = limit.since {
-        put_varint(out, 3);
+        encode_varint(3, out);
         put_str(out, LIMIT_HISTORY);
         put_str(out, &since.to_string());
         put_str(out, if limit.is_exceeded { "1" } else { "0" });
-        put_varint(out, 0);
+        encode_varint(0, out);
     }
 }
 
@@ -341,13 +342,8 @@ fn decode_chunk(
     Ok(())
 }
 
-/// Writes a varint.
-fn put_varint(out: &mut BytesMut, number: u64) {
-    prost::encoding::encode_varint(number, out);
-}
-
 fn put_str(out: &mut BytesMut, text: &str) {
-    put_varint(out, text.len() as u64);
+    encode_varint(text.len() as u64, out);
     out.put_slice(text.as_bytes());
 }
 
@@ -500,7 +496,7 @@ mod tests {
         let targets = [Handover { exemplars: exemplars.clone(), ..handover(1, 3) }];
         let bytes = Handover::encode(&targets, 10_000).unwrap();
         assert_eq!(Handover::decode(&bytes).unwrap()[0].exemplars, exemplars);
-        // With another tag, the decoder takes the path of a release that does not know the chunk.
+        // With another tag, the chunk is unknown to the decoder.
         let mut unknown = bytes.to_vec();
         let tag = unknown.windows(EXEMPLARS.len()).position(|window| window == EXEMPLARS.as_bytes()).unwrap();
         unknown[tag] = b'x';
@@ -532,17 +528,17 @@ mod tests {
         out.put_slice(&[VERSION, 1]);
         out.put_slice(&[0; 17]);
         out.put_u8(1);
-        put_varint(&mut out, LABELS + 1);
+        encode_varint(LABELS + 1, &mut out);
         put_str(&mut out, &"v".repeat(256 << 10));
         for name in 0..LABELS {
             put_str(&mut out, &format!("{name:05}"));
         }
         // One series in which every label has the long value.
-        put_varint(&mut out, 1);
-        put_varint(&mut out, LABELS);
+        encode_varint(1, &mut out);
+        encode_varint(LABELS, &mut out);
         for name in 1..=LABELS {
-            put_varint(&mut out, name);
-            put_varint(&mut out, 0);
+            encode_varint(name, &mut out);
+            encode_varint(0, &mut out);
         }
         assert_eq!(Handover::decode(&out).err(), Some(HandoverError("symbols are repeated too often")));
     }
