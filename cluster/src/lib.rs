@@ -5,8 +5,9 @@
 //! opaque.
 //!
 //! Each layer uses only the layers before it: the crate `sharding` (ownership logic), `clock` and
-//! `membership` (records, the member table), `claims` (the component interface) and `transport` (streams),
-//! `gossip`, `resolve` and `config`, `node` (the state machines and the task that drives them).
+//! `membership` (records, the member table), `claims` (the component interface), `call` (typed requests) and
+//! `transport` (streams), `gossip`, `resolve` and `config`, `node` (the state machines and the task that
+//! drives them).
 //!
 //! Typical use:
 //!
@@ -47,7 +48,7 @@
 //! }
 //! // 4. At the end, while the listener still serves and components still process events:
 //! cluster.drain(Duration::from_secs(10)).await;
-//! // In between, components can send remaining data to the next owners with `cluster.request`.
+//! // In between, components can send remaining data to the next owners with `cluster.calls()`.
 //! cluster.announce_leave().await;
 //! # Ok(())
 //! # }
@@ -153,6 +154,7 @@
 //! ```
 
 mod auth;
+mod call;
 mod claims;
 mod clock;
 mod clock_monitor;
@@ -168,6 +170,10 @@ mod transport;
 use sharding::{placement, quorum};
 
 pub use auth::{Key, KeyError, MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES};
+pub use call::{
+    Body, Json, Malformed, NOT_CLUSTERED, PeerCall, PeerError, Rejection, RejectionKind, RequestError,
+    RequestOf, ResponseOf,
+};
 pub use claims::{
     ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeyKind, Lease, StartEvent, StopCause, StopEvent,
 };
@@ -182,7 +188,7 @@ pub use membership::{Backlogs, MAX_NAME_BYTES, QueueId, State};
 pub use node::{
     Cluster, Connectivity, DiscoveryStatus, ForecastError, IncompleteCause, IncompleteDiscovery, JoinEvent,
     Leadership, LeaveReport, LostNode, LostNodePolicy, Majority, MajorityWatch, MoveEntry, MoveLog, MovedWay,
-    NextOwner, Obstacle, Peer, StartError, StatusReader,
+    NextOwner, Obstacle, Peer, PeerCalls, StartError, StatusReader,
 };
 pub use placement::{
     Basis, Forecast, MAX_RANKS, Move as PlannedMove, Version as PlacementVersion, domain_of_rank,
@@ -191,11 +197,8 @@ pub use placement::{
 pub use quorum::PartitionPolicy;
 pub use sharding::{ClaimKey, ownership, ring, slots};
 pub use transport::{
-    Channel, PeerTls, STREAM_PATH, Step, StreamBody,
-    frame::MAX_BODY_BYTES,
-    is_cluster_path, memory,
-    protocol::Protocols,
-    rpc::{NOT_CLUSTERED, REQUEST_TIMEOUT, RejectionKind, RequestError},
+    Channel, PeerTls, STREAM_PATH, Step, StreamBody, frame::MAX_BODY_BYTES, is_cluster_path, memory,
+    protocol::Protocols, rpc::REQUEST_TIMEOUT,
 };
 
 #[doc(hidden)]

@@ -26,6 +26,7 @@ use tokio::{
 };
 
 use super::{
+    calls::PeerCalls,
     connectivity::Connectivity,
     discovery_status::{DiscoveryStatus, DiscoveryStatuses, IncompleteDiscovery},
     input::{Input, JoinInput, LeaveInput},
@@ -41,6 +42,7 @@ use super::{
 };
 use crate::{
     auth::Key,
+    call::{Rejection, RequestError},
     claims::{ClaimId, Claims},
     clock::Clock,
     config::{Config, ConfigError},
@@ -54,7 +56,6 @@ use crate::{
         http2::{self, Http2, StreamBody},
         inbound::Inbound,
         memory::Network,
-        rpc::RequestError,
     },
 };
 
@@ -391,8 +392,7 @@ impl Cluster {
     /// # Errors
     /// See [`ForecastError`].
     pub async fn forecast(&self, add: &[String], remove: &[String]) -> Result<Forecast, ForecastError> {
-        io::predict(&self.shared.node.requests, &self.shared.node.commands, to_names(add), to_names(remove))
-            .await
+        io::predict(self.calls(), &self.shared.node.commands, to_names(add), to_names(remove)).await
     }
 
     /// Returns what currently keeps this node from working in its cluster, if anything: the last join
@@ -440,13 +440,19 @@ impl Cluster {
         &self.shared.node.clock
     }
 
+    /// Returns the handle that sends requests to nodes and serves theirs.
+    #[must_use]
+    pub fn calls(&self) -> &PeerCalls {
+        &self.shared.node.calls
+    }
+
     /// Sends a request to the node named `peer`, which may be this node, and waits at most
     /// [`crate::REQUEST_TIMEOUT`] for the response.
     ///
     /// # Errors
     /// See [`RequestError`].
     pub async fn request(&self, peer: &str, kind: &str, body: Bytes) -> Result<Bytes, RequestError> {
-        self.shared.node.requests.request(peer, kind, body).await
+        Ok(self.calls().request(peer, kind, body).await?)
     }
 
     /// Registers the handler for requests of `kind`. It runs on the node's runtime, so it must offload heavy
@@ -456,7 +462,10 @@ impl Cluster {
         H: Fn(Bytes) -> F + Send + Sync + 'static,
         F: Future<Output = Result<Bytes, String>> + Send + 'static,
     {
-        self.shared.node.transport.handlers.set(kind, handler);
+        self.shared.node.transport.handlers.set(kind, move |body| {
+            let response = handler(body);
+            async move { response.await.map_err(Rejection::without_code) }
+        });
     }
 
     /// Hands over all held keys, waiting at most `max_wait`. Components must keep processing events, because

@@ -13,6 +13,7 @@
 //!
 //! The parts share a `context` and emit the actions defined in `effect`, which `io` executes.
 
+mod calls;
 mod cluster;
 mod connectivity;
 mod context;
@@ -37,6 +38,7 @@ mod start;
 mod status;
 mod view;
 
+pub use calls::PeerCalls;
 pub use cluster::{Cluster, StartError};
 pub use connectivity::Connectivity;
 pub use discovery_status::{DiscoveryStatus, IncompleteCause, IncompleteDiscovery, Obstacle};

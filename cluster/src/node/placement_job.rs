@@ -7,10 +7,10 @@ use std::{
 
 use crate::{
     ClaimKey,
+    call::PeerError,
     claims::DomainChannel,
     ownership::Name,
     placement::{Plan, PlannerState, Proposal, Report, Table, WeightedKey},
-    transport::rpc::RequestError,
 };
 
 /// A placement job. Each produces one [`PlacementResult`].
@@ -34,7 +34,7 @@ pub(super) enum PlacementResult {
     /// The total weight of this node's keys.
     Weighed(Option<u64>),
     /// The reports, in the order of the requested nodes.
-    Reports(Vec<(Name, Result<Report, RequestError>)>),
+    Reports(Vec<(Name, Result<Report, PeerError>)>),
     Planned(Option<Plan>, PlannerState),
 }
 

@@ -10,11 +10,12 @@ use tokio::{
 };
 
 use super::{
+    calls::PeerCalls,
     connectivity::ConnectivityTracker,
     context::Context,
     driver::Driver,
     input::{Commands, EVENT_BATCH, Inputs},
-    io::{Io, Requests},
+    io::Io,
     keys::{Keys, MoveLog},
     majority::MajorityTracker,
     status::Status,
@@ -40,7 +41,7 @@ pub(super) struct Environment {
 pub(super) struct RunningNode {
     pub(super) commands: Commands,
     pub(super) transport: Arc<Transport>,
-    pub(super) requests: Requests,
+    pub(super) calls: PeerCalls,
     pub(super) status: Arc<Status>,
     pub(super) moves: MoveLog,
     pub(super) connectivity: ConnectivityTracker,
@@ -73,7 +74,7 @@ pub(super) fn start(config: Arc<Config>, metrics: Arc<Metrics>, environment: Env
         gossip_rx,
         cx.metrics.clone(),
     ));
-    let requests = io.requests();
+    let calls = io.calls();
 
     let mut keys = Keys::new(&cx, clock.clone(), commands.for_components());
     let moves = keys.leases().move_log();
@@ -81,7 +82,7 @@ pub(super) fn start(config: Arc<Config>, metrics: Arc<Metrics>, environment: Env
     let connectivity = driver.connectivity();
     let majority = driver.majority();
     let task = tokio::spawn(driver.run(inputs)).abort_handle();
-    RunningNode { commands, transport, requests, status, moves, connectivity, majority, clock, task }
+    RunningNode { commands, transport, calls, status, moves, connectivity, majority, clock, task }
 }
 
 fn local(cx: &Context, clock: &Clock) -> LocalNode {

@@ -11,10 +11,10 @@ use tokio::sync::oneshot;
 use super::{
     frame::FrameKind,
     outbox::{Outbox, PushResult},
-    rpc::{PendingRequest, PendingRequests, RequestError},
+    rpc::{PendingRequest, PendingRequests},
     wire,
 };
-use crate::{membership::Identity, ownership::Name};
+use crate::{call::PeerError, membership::Identity, ownership::Name};
 
 /// Identifies a stream. The node numbers the streams that it dials from 1.
 pub(crate) type StreamId = u64;
@@ -125,21 +125,16 @@ impl Pool {
     }
 
     /// Sends a request to a node.
-    pub(crate) fn request(
-        &self,
-        peer: &str,
-        kind: &str,
-        body: Bytes,
-    ) -> Result<PendingRequest, RequestError> {
+    pub(crate) fn request(&self, peer: &str, kind: &str, body: Bytes) -> Result<PendingRequest, PeerError> {
         let Some((id, outbox)) = self.streams.lock().by_name.get(peer).cloned() else {
-            return Err(RequestError::NotConnected(peer.into()));
+            return Err(PeerError::NotConnected(peer.into()));
         };
 
         let pending_request = self.pending.register(id)?;
         let request = wire::Request { id: pending_request.id, kind: kind.to_owned(), body };
         match outbox.push(FrameKind::Request, request.encode_to_vec().into()) {
             PushResult::Queued | PushResult::DroppedOldest => Ok(pending_request),
-            PushResult::Overflow | PushResult::Closed => Err(RequestError::NotConnected(peer.into())),
+            PushResult::Overflow | PushResult::Closed => Err(PeerError::NotConnected(peer.into())),
         }
     }
 

@@ -21,83 +21,15 @@ use super::{
     frame::MAX_BODY_BYTES,
     wire::{Response, sanitize},
 };
+use crate::call::{PeerError, Rejection};
 
 /// The timeout for a response, on both the requesting and the handling side.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The maximum number of this node's outstanding requests.
-const MAX_PENDING: usize = 4096;
+pub(crate) const MAX_PENDING: usize = 4096;
 
-/// The error that a handler returns if its component does not use clustering. It is part of the protocol.
-pub const NOT_CLUSTERED: &str = "clustering is disabled";
-
-/// The start of the error for a request of an unknown kind. It is part of the protocol.
-const NO_HANDLER: &str = "this node has no handler for requests";
-
-/// The start of the same error from a release before 1.0.0.
-const LEGACY_NO_HANDLER: &str = "this node answers no questions";
-
-/// The reason that a request failed.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum RequestError {
-    /// No live node has this name.
-    #[error("no live cluster node is named \"{0}\"")]
-    UnknownPeer(String),
-    /// There is no stream to the peer at the moment.
-    #[error("no stream to the cluster node \"{0}\" is currently open")]
-    NotConnected(String),
-    /// The request or its response exceeds [`MAX_BODY_BYTES`].
-    #[error("{0} bytes exceed the limit of {MAX_BODY_BYTES} for a message between cluster nodes")]
-    TooLarge(usize),
-    /// No response arrived within [`REQUEST_TIMEOUT`].
-    #[error("the request to the cluster node timed out after {} s", REQUEST_TIMEOUT.as_secs())]
-    TimedOut,
-    /// Too many requests are outstanding.
-    #[error("{MAX_PENDING} requests to cluster nodes are already pending")]
-    Busy,
-    /// The peer returned an error.
-    #[error("the cluster node returned an error: {0}")]
-    Failed(String),
-    /// The node has shut down.
-    #[error("the cluster node has shut down")]
-    Stopped,
-}
-
-/// Why a peer returned an error instead of a response.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RejectionKind {
-    /// The peer has never had a handler for the request.
-    NoHandler,
-    /// Like `NoHandler`, from a release before 1.0.0.
-    LegacyNoHandler,
-    /// The peer's component does not use clustering.
-    NotClustered,
-    /// Only the message describes the error.
-    Other,
-}
-
-impl RequestError {
-    /// Classifies the error that the peer returned. Returns `None` if the peer did not return one.
-    #[must_use]
-    pub fn rejection_kind(&self) -> Option<RejectionKind> {
-        let Self::Failed(message) = self else { return None };
-
-        // A response has no error code, and released peers send only these texts.
-        let kind = if message.starts_with(NO_HANDLER) {
-            RejectionKind::NoHandler
-        } else if message.starts_with(LEGACY_NO_HANDLER) {
-            RejectionKind::LegacyNoHandler
-        } else if message == NOT_CLUSTERED {
-            RejectionKind::NotClustered
-        } else {
-            RejectionKind::Other
-        };
-
-        Some(kind)
-    }
-}
-
-type RequestResult = Result<Bytes, RequestError>;
+type RequestResult = Result<Bytes, PeerError>;
 
 /// The stream on which a request was sent, and the channel for its response.
 type PendingEntry = (u64, oneshot::Sender<RequestResult>);
@@ -118,10 +50,10 @@ pub(crate) struct PendingRequest {
 
 impl PendingRequests {
     /// Registers a request that is sent over the given stream.
-    pub(crate) fn register(&self, stream_id: u64) -> Result<PendingRequest, RequestError> {
+    pub(crate) fn register(&self, stream_id: u64) -> Result<PendingRequest, PeerError> {
         let mut waiting = self.waiting.lock();
         if waiting.len() >= MAX_PENDING {
-            return Err(RequestError::Busy);
+            return Err(PeerError::Busy);
         }
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let (sender, receiver) = oneshot::channel();
@@ -137,19 +69,15 @@ impl PendingRequests {
             return;
         }
         let Some((_, sender)) = waiting.remove(&response.id) else { return };
-        let result = match response.error.is_empty() {
-            true => Ok(response.body),
-            false => Err(RequestError::Failed(sanitize(&response.error))),
-        };
         // The requester may have stopped waiting.
-        drop(sender.send(result));
+        drop(sender.send(response.into_result().map_err(PeerError::Rejected)));
     }
 
     /// Fails the requests of a closed stream.
     pub(crate) fn fail(&self, stream_id: u64, peer: &str) {
         let failed: Vec<_> = self.waiting.lock().extract_if(|_, (stream, _)| *stream == stream_id).collect();
         for (_, (_, sender)) in failed {
-            drop(sender.send(Err(RequestError::NotConnected(peer.to_owned()))));
+            drop(sender.send(Err(PeerError::NotConnected(peer.to_owned()))));
         }
     }
 }
@@ -159,8 +87,8 @@ impl PendingRequest {
     pub(crate) async fn response(mut self) -> RequestResult {
         match timeout(REQUEST_TIMEOUT, &mut self.response).await {
             Ok(Ok(response)) => response,
-            Ok(Err(_)) => Err(RequestError::Stopped),
-            Err(_) => Err(RequestError::TimedOut),
+            Ok(Err(_)) => Err(PeerError::Stopped),
+            Err(_) => Err(PeerError::TimedOut),
         }
     }
 }
@@ -171,7 +99,7 @@ impl Drop for PendingRequest {
     }
 }
 
-type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, String>> + Send>>;
+type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, Rejection>> + Send>>;
 type Handler = Arc<dyn Fn(Bytes) -> HandlerFuture + Send + Sync>;
 
 /// The handlers by request kind. Clones share the table.
@@ -185,7 +113,7 @@ impl Handlers {
     pub(crate) fn set<H, F>(&self, kind: &str, handler: H)
     where
         H: Fn(Bytes) -> F + Send + Sync + 'static,
-        F: Future<Output = Result<Bytes, String>> + Send + 'static,
+        F: Future<Output = Result<Bytes, Rejection>> + Send + 'static,
     {
         let handler: Handler = Arc::new(move |body| Box::pin(handler(body)));
         self.table.rcu(|table| {
@@ -196,14 +124,13 @@ impl Handlers {
     }
 
     /// Handles a request.
-    pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, String> {
+    pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, Rejection> {
         let handler = self.table.load().get(kind).cloned();
-        let handler = handler.ok_or_else(|| format!("{NO_HANDLER} of kind \"{}\"", sanitize(kind)))?;
-        let result = timeout(REQUEST_TIMEOUT, handler(body))
-            .await
-            .map_err(|_| RequestError::TimedOut.to_string())??;
+        let handler = handler.ok_or_else(|| Rejection::no_handler(&sanitize(kind)))?;
+        let result =
+            timeout(REQUEST_TIMEOUT, handler(body)).await.map_err(|_| PeerError::TimedOut.to_string())??;
         match result.len() {
-            length if length > MAX_BODY_BYTES => Err(RequestError::TooLarge(length).to_string()),
+            length if length > MAX_BODY_BYTES => Err(PeerError::TooLarge(length).to_string().into()),
             _ => Ok(result),
         }
     }
@@ -212,9 +139,10 @@ impl Handlers {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::call::RejectionKind;
 
     fn response(id: u64, error: &str) -> Response {
-        Response { id, error: error.into(), body: Bytes::from_static(b"body") }
+        Response { id, error: error.into(), body: Bytes::from_static(b"body"), error_code: None }
     }
 
     #[tokio::test]
@@ -223,7 +151,7 @@ mod tests {
         let (first, second) = (pending.register(1).unwrap(), pending.register(1).unwrap());
         pending.deliver_response(1, response(second.id, ""));
         pending.deliver_response(1, response(first.id, "no idea"));
-        assert_eq!(first.response().await, Err(RequestError::Failed("no idea".into())));
+        assert_eq!(first.response().await, Err(PeerError::Rejected("no idea".into())));
         assert_eq!(second.response().await, Ok(Bytes::from_static(b"body")));
     }
 
@@ -232,7 +160,7 @@ mod tests {
         let pending = PendingRequests::default();
         let waiting = pending.register(1).unwrap();
         pending.deliver_response(2, response(waiting.id, ""));
-        assert_eq!(waiting.response().await, Err(RequestError::TimedOut));
+        assert_eq!(waiting.response().await, Err(PeerError::TimedOut));
         assert!(pending.waiting.lock().is_empty(), "timed-out requests must be removed");
     }
 
@@ -241,7 +169,7 @@ mod tests {
         let pending = PendingRequests::default();
         let (lost, unaffected) = (pending.register(1).unwrap(), pending.register(2).unwrap());
         pending.fail(1, "a");
-        assert_eq!(lost.response().await, Err(RequestError::NotConnected("a".into())));
+        assert_eq!(lost.response().await, Err(PeerError::NotConnected("a".into())));
         pending.deliver_response(2, response(unaffected.id, ""));
         assert!(unaffected.response().await.is_ok());
     }
@@ -250,7 +178,7 @@ mod tests {
     async fn pending_requests_are_bounded() {
         let pending = PendingRequests::default();
         let waiting: Vec<_> = (0..MAX_PENDING).map(|_| pending.register(1).unwrap()).collect();
-        assert_eq!(pending.register(1).err(), Some(RequestError::Busy));
+        assert_eq!(pending.register(1).err(), Some(PeerError::Busy));
         drop(waiting);
         assert!(pending.register(1).is_ok());
     }
@@ -265,22 +193,38 @@ mod tests {
         for (kind, part) in
             [("slow", "10 s"), ("huge", "limit"), ("other", "no handler for requests of kind \"other\"")]
         {
-            let error = handlers.handle(kind, Bytes::new()).await.unwrap_err();
+            let error = handlers.handle(kind, Bytes::new()).await.unwrap_err().message;
             assert!(error.contains(part), "{error}");
         }
     }
 
     #[test]
-    fn errors_of_released_peers_are_classified() {
-        for (message, expected) in [
-            ("this node has no handler for requests of kind \"discovery-status\"", RejectionKind::NoHandler),
-            ("this node answers no questions of kind \"discovery-status\"", RejectionKind::LegacyNoHandler),
-            ("clustering is disabled", RejectionKind::NotClustered),
-            ("the component was removed", RejectionKind::Other),
-        ] {
-            assert_eq!(RequestError::Failed(message.into()).rejection_kind(), Some(expected), "{message}");
-        }
+    fn error_code_takes_precedence_over_the_text() {
+        let no_handler = "this node has no handler for requests of kind \"discovery-status\"";
 
-        assert_eq!(RequestError::TimedOut.rejection_kind(), None);
+        for (code, message, expected) in [
+            (None, no_handler, RejectionKind::NoHandler),
+            (None, "clustering is disabled", RejectionKind::NotClustered),
+            (None, "the component was removed", RejectionKind::Other),
+            (Some(0), no_handler, RejectionKind::Other),
+            (Some(1), "reworded", RejectionKind::NoHandler),
+            (Some(2), "reworded", RejectionKind::NotClustered),
+            (Some(99), "clustering is disabled", RejectionKind::Other),
+        ] {
+            let result = Response { error_code: code, ..response(1, message) }.into_result();
+            assert_eq!(result, Err(Rejection { kind: expected, message: message.into() }), "{code:?}");
+        }
+    }
+
+    #[test]
+    fn rejections_carry_a_code_and_the_text_that_the_previous_release_reads() {
+        for (rejection, code, text) in [
+            (Rejection::from("not now"), 0, "not now"),
+            (Rejection::no_handler("x"), 1, "this node has no handler for requests of kind \"x\""),
+            (Rejection::not_clustered(), 2, "clustering is disabled"),
+        ] {
+            let response = Response::new(1, Err(rejection));
+            assert_eq!((response.error_code, &*response.error), (Some(code), text));
+        }
     }
 }

@@ -274,16 +274,13 @@ impl<'a> Stream<'a> {
 
         let Ok(permit) = self.requests.clone().try_acquire_owned() else {
             let error = format!("more than {MAX_REQUESTS_PER_PEER} concurrent requests");
-            let response = Response { id, error, body: Bytes::new() };
+            let response = Response::new(id, Err(error.into()));
             outbox.push(FrameKind::Response, response.encode_to_vec().into());
             return;
         };
 
         tokio::spawn(async move {
-            let response = match handlers.handle(&request.kind, request.body).await {
-                Ok(body) => Response { id, error: String::new(), body },
-                Err(error) => Response { id, error, body: Bytes::new() },
-            };
+            let response = Response::new(id, handlers.handle(&request.kind, request.body).await);
             outbox.push(FrameKind::Response, response.encode_to_vec().into());
             drop(permit);
         });

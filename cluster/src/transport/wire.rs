@@ -9,6 +9,7 @@ use prost::{
     encoding::{DecodeContext, decode_key, skip_field},
 };
 
+use crate::call::{Rejection, RejectionKind};
 use crate::membership::{
     Backlogs, Identity, MAX_NAME_BYTES, Phase, QueueId, Record, Side, State, table::MAX_NODES,
 };
@@ -266,6 +267,45 @@ pub(crate) struct Response {
     pub(crate) error: String,
     #[prost(bytes = "bytes", tag = "3")]
     pub(crate) body: Bytes,
+    /// An [`ErrorCode`]. Release 1.3.0 sends none.
+    #[prost(enumeration = "ErrorCode", optional, tag = "4")]
+    pub(crate) error_code: Option<i32>,
+}
+
+/// The encoding of a [`RejectionKind`]. An unknown code is read as `Other`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+pub(crate) enum ErrorCode {
+    Other = 0,
+    NoHandler = 1,
+    NotClustered = 2,
+}
+
+impl Response {
+    pub(crate) fn new(id: u64, result: Result<Bytes, Rejection>) -> Self {
+        let Rejection { kind, message } = match result {
+            Ok(body) => return Self { id, body, ..Self::default() },
+            Err(rejection) => rejection,
+        };
+
+        let code = match kind {
+            RejectionKind::Other => ErrorCode::Other,
+            RejectionKind::NoHandler | RejectionKind::LegacyNoHandler => ErrorCode::NoHandler,
+            RejectionKind::NotClustered => ErrorCode::NotClustered,
+        };
+        Self { id, error: message, body: Bytes::new(), error_code: Some(code.into()) }
+    }
+
+    pub(crate) fn into_result(self) -> Result<Bytes, Rejection> {
+        let message = sanitize(&self.error);
+        let kind = match self.error_code.map(ErrorCode::try_from) {
+            None if self.error.is_empty() => return Ok(self.body),
+            None => return Err(Rejection::without_code(message)),
+            Some(Ok(ErrorCode::NoHandler)) => RejectionKind::NoHandler,
+            Some(Ok(ErrorCode::NotClustered)) => RejectionKind::NotClustered,
+            Some(Ok(ErrorCode::Other) | Err(_)) => RejectionKind::Other,
+        };
+        Err(Rejection { kind, message })
+    }
 }
 
 /// The maximum size of an encoded [`Nodes`] in bytes: [`MAX_NODES`] records with maximum-length texts.

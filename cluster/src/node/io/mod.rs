@@ -2,7 +2,6 @@
 //! as an input, so that no peer blocks another.
 
 mod placement;
-mod requests;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
@@ -11,9 +10,9 @@ use tokio::{sync::watch, task::JoinSet, time::timeout};
 
 pub use placement::ForecastError;
 pub(super) use placement::predict;
-pub(super) use requests::Requests;
 
 use super::{
+    calls::PeerCalls,
     effect::Action,
     input::{CheckId, CheckResult, Commands, Input, JoinInput, JoinResponse, KeysInput},
     status::Status,
@@ -32,7 +31,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) struct Io {
     outbound: Outbound,
     resolver: Resolver,
-    requests: Requests,
+    calls: PeerCalls,
     commands: Commands,
     closing: watch::Sender<bool>,
     gossip_enabled: watch::Sender<bool>,
@@ -54,13 +53,13 @@ impl Io {
         closing: watch::Sender<bool>,
     ) -> Self {
         let transport = outbound.transport.clone();
-        placement::serve(&transport.handlers, &commands);
+        let calls = PeerCalls { me: transport.local.identity().name, transport, status };
+        placement::serve(&calls, &commands);
 
-        let requests = Requests { me: transport.local.identity().name, transport, status };
         Self {
             outbound,
             resolver,
-            requests,
+            calls,
             commands,
             closing,
             gossip_enabled: watch::Sender::new(false),
@@ -83,8 +82,8 @@ impl Io {
         &self.outbound.transport.local
     }
 
-    pub(super) fn requests(&self) -> Requests {
-        self.requests.clone()
+    pub(super) fn calls(&self) -> PeerCalls {
+        self.calls.clone()
     }
 
     pub(super) fn run(&mut self, action: Action) {
@@ -106,7 +105,7 @@ impl Io {
             Action::Finish => self.closing.send_modify(|closing| *closing = true),
             Action::Gossip(enabled) => self.gossip_enabled.send_modify(|current| *current = enabled),
             Action::SetRecord(record) => self.local().record.send_modify(|current| *current = record),
-            Action::ReportStatus(update) => self.requests.status.apply(update),
+            Action::ReportStatus(update) => self.calls.status.apply(update),
             Action::Resolve { index, source, endpoints } => {
                 let resolver = self.resolver.clone();
                 self.spawn(async move {
@@ -122,7 +121,7 @@ impl Io {
                 self.spawn(check(self.outbound.clone(), check_id, newcomer, same_name_peer))
             }
             Action::Placement(job) => {
-                let running = placement::run(self.requests(), job);
+                let running = placement::run(self.calls(), job);
                 self.spawn(async { Input::Keys(KeysInput::Placement(running.await)) });
             }
         }

@@ -1,31 +1,50 @@
 //! Placement jobs and the peer requests that they use. Weighing and planning run off the control runtime's
 //! thread, because they are slow with 100,000 keys.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::StreamExt;
 use tokio::task::spawn_blocking;
 
-use super::requests::Requests;
 use crate::{
+    call::{Body, Malformed, PeerCall, PeerError},
     node::{
+        calls::PeerCalls,
         input::{Commands, KeysInput},
         placement_job::{PlacementJob, PlacementResult, PlacementSnapshot},
     },
     ownership::Name,
     placement::{Forecast, MAX_REPORTED_KEYS, Report, Table, forecast, plan},
-    transport::rpc::{Handlers, RequestError},
 };
 
 /// The maximum number of concurrent report requests.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
 
-/// The request kinds.
-const TABLE: &str = "placement.table";
-const REPORT: &str = "placement.report";
+/// Fetches a node's placement table.
+struct FetchTable;
 
-/// Request bodies that select the heaviest keys or all keys.
-const HEAVIEST_ONLY: &[u8] = b"heaviest";
-const ALL: &[u8] = b"all";
+impl PeerCall for FetchTable {
+    const KIND: &str = "placement.table";
+    type Request = ();
+    type Response = Arc<Table>;
+}
+
+/// Fetches a node's keys and their weights.
+struct FetchReport;
+
+impl PeerCall for FetchReport {
+    const KIND: &str = "placement.report";
+    type Request = ReportedKeys;
+    type Response = Report;
+}
+
+/// The keys that a report lists.
+#[derive(Clone, Copy)]
+enum ReportedKeys {
+    Heaviest,
+    All,
+}
 
 /// The reason that a forecast failed.
 #[derive(Debug, thiserror::Error)]
@@ -39,26 +58,26 @@ pub enum ForecastError {
         /// The node's name.
         node: String,
         /// The request error.
-        error: RequestError,
+        error: PeerError,
     },
     /// The node has shut down.
     #[error("the cluster node has shut down")]
     Stopped,
 }
 
-pub(super) async fn run(requests: Requests, job: PlacementJob) -> PlacementResult {
+pub(super) async fn run(calls: PeerCalls, job: PlacementJob) -> PlacementResult {
     match job {
-        PlacementJob::Fetch(peer) => PlacementResult::Fetched(fetch(&requests, &peer).await),
+        PlacementJob::Fetch(peer) => PlacementResult::Fetched(fetch(&calls, &peer).await),
         PlacementJob::Weigh(snapshot) => {
             PlacementResult::Weighed(spawn_blocking(move || snapshot.load()).await.ok())
         }
         PlacementJob::RequestReports(nodes) => {
-            let responses = request_reports(&requests, &nodes, HEAVIEST_ONLY).await;
+            let responses = request_reports(&calls, &nodes, ReportedKeys::Heaviest).await;
             PlacementResult::Reports(nodes.into_iter().zip(responses).collect())
         }
         PlacementJob::Plan { proposal, table, reports, mut planner_state } => {
             let planning = spawn_blocking(move || {
-                let plan = plan(&proposal, &table, &reports, &requests.me, &mut planner_state);
+                let plan = plan(&proposal, &table, &reports, &calls.me, &mut planner_state);
                 (plan, planner_state)
             });
             let (plan, planner_state) = planning.await.unwrap_or_default();
@@ -68,26 +87,25 @@ pub(super) async fn run(requests: Requests, job: PlacementJob) -> PlacementResul
 }
 
 /// Registers the handlers for placement requests.
-pub(super) fn serve(handlers: &Handlers, commands: &Commands) {
+pub(super) fn serve(calls: &PeerCalls, commands: &Commands) {
     const STOPPED: &str = "this node has shut down";
 
     let node = commands.clone();
-    handlers.set(TABLE, move |_| {
+    calls.serve(&FetchTable, move |()| {
         let node = node.clone();
-        async move {
-            let table = node.request(KeysInput::Table).await.ok_or(STOPPED)?;
-            Ok(encode_table(&table))
-        }
+        async move { Ok(node.request(KeysInput::Table).await.ok_or(STOPPED)?) }
     });
 
     let node = commands.clone();
-    handlers.set(REPORT, move |body| {
+    calls.serve(&FetchReport, move |keys| {
         let node = node.clone();
         async move {
             let snapshot = node.request(KeysInput::Snapshot).await.ok_or(STOPPED)?;
-            let limit = if body == ALL { usize::MAX } else { MAX_REPORTED_KEYS };
-            let report = build_report(snapshot, limit).await.ok_or(STOPPED)?;
-            Ok(report.encode().into())
+            let limit = match keys {
+                ReportedKeys::Heaviest => MAX_REPORTED_KEYS,
+                ReportedKeys::All => usize::MAX,
+            };
+            Ok(build_report(snapshot, limit).await.ok_or(STOPPED)?)
         }
     });
 }
@@ -98,7 +116,7 @@ async fn build_report(snapshot: PlacementSnapshot, limit: usize) -> Option<Repor
 
 /// Predicts key placement after adding `add` and removing `remove`.
 pub(in crate::node) async fn predict(
-    requests: &Requests,
+    calls: &PeerCalls,
     commands: &Commands,
     add: Vec<Name>,
     remove: Vec<Name>,
@@ -109,7 +127,7 @@ pub(in crate::node) async fn predict(
     check_change(nodes, &add, &remove)?;
 
     let mut reports = Vec::with_capacity(nodes.len());
-    for (node, response) in nodes.iter().zip(request_reports(requests, nodes, ALL).await) {
+    for (node, response) in nodes.iter().zip(request_reports(calls, nodes, ReportedKeys::All).await) {
         let report =
             response.map_err(|error| ForecastError::ReportFailed { node: node.to_string(), error })?;
         reports.push((node.clone(), report));
@@ -144,52 +162,71 @@ fn check_change(nodes: &[Name], add: &[Name], remove: &[Name]) -> Result<(), For
     Ok(())
 }
 
-async fn fetch(requests: &Requests, peer: &str) -> Option<Table> {
-    match requests.request(peer, TABLE, Bytes::new()).await {
-        Ok(response) => {
-            let table = decode_table(response);
-            if table.is_none() {
-                tracing::warn!(peer, "discarding an invalid placement table");
-            }
-            table
+async fn fetch(calls: &PeerCalls, peer: &str) -> Option<Table> {
+    let response = calls.ask(&FetchTable, peer, &()).await;
+    match &response {
+        Ok(_) => {}
+        Err(PeerError::Malformed(error)) => {
+            tracing::warn!(peer, %error, "discarding an invalid placement table")
         }
-        Err(error) => {
-            tracing::debug!(peer, %error, "failed to fetch a newer placement table");
-            None
-        }
+        Err(error) => tracing::debug!(peer, %error, "failed to fetch a newer placement table"),
     }
+    response.ok().map(Arc::unwrap_or_clone)
 }
 
 /// Requests the reports of `nodes` and returns the responses in the same order.
 async fn request_reports(
-    requests: &Requests,
+    calls: &PeerCalls,
     nodes: &[Name],
-    body: &'static [u8],
-) -> Vec<Result<Report, RequestError>> {
+    keys: ReportedKeys,
+) -> Vec<Result<Report, PeerError>> {
     // Collected first: a stream over a borrowing closure would not be `Send` to the compiler.
-    let pending: Vec<_> =
-        nodes.iter().map(|node| request_report(requests.clone(), node.clone(), body)).collect();
+    let pending: Vec<_> = nodes.iter().map(|node| calls.ask(&FetchReport, node, &keys)).collect();
     futures_util::stream::iter(pending).buffered(MAX_CONCURRENT_REQUESTS).collect().await
 }
 
-async fn request_report(requests: Requests, node: Name, body: &'static [u8]) -> Result<Report, RequestError> {
-    let response = requests.request(&node, REPORT, Bytes::from_static(body)).await?;
-    Report::decode(&response).ok_or_else(|| RequestError::Failed("invalid report".to_owned()))
+impl Body for ReportedKeys {
+    type Value = Self;
+
+    fn encode(keys: &Self) -> Result<Bytes, Malformed> {
+        Ok(Bytes::from_static(match keys {
+            Self::Heaviest => b"heaviest",
+            Self::All => b"all",
+        }))
+    }
+
+    fn decode(body: Bytes) -> Result<Self, Malformed> {
+        Ok(if body == "all" { Self::All } else { Self::Heaviest })
+    }
 }
 
-/// Encodes a table with its epoch.
-fn encode_table(table: &Table) -> Bytes {
-    let mut bytes = BytesMut::with_capacity(size_of::<u64>() + table.encoded().len());
-    bytes.put_u64(table.version().epoch);
-    bytes.extend_from_slice(table.encoded());
-    bytes.freeze()
+impl Body for Report {
+    type Value = Self;
+
+    fn encode(report: &Self) -> Result<Bytes, Malformed> {
+        Ok(report.encode().into())
+    }
+
+    fn decode(body: Bytes) -> Result<Self, Malformed> {
+        Self::decode(&body).ok_or_else(|| Malformed::new("invalid report"))
+    }
 }
 
-fn decode_table(response: Bytes) -> Option<Table> {
-    let epoch = u64::from_be_bytes(*response.first_chunk()?);
-    Table::decode(epoch, response.slice(size_of::<u64>()..))
-        .inspect_err(|error| tracing::debug!(%error, "failed to decode a placement table"))
-        .ok()
+/// A table follows its epoch.
+impl Body for Arc<Table> {
+    type Value = Self;
+
+    fn encode(table: &Self) -> Result<Bytes, Malformed> {
+        let mut bytes = BytesMut::with_capacity(size_of::<u64>() + table.encoded().len());
+        bytes.put_u64(table.version().epoch);
+        bytes.extend_from_slice(table.encoded());
+        Ok(bytes.freeze())
+    }
+
+    fn decode(mut body: Bytes) -> Result<Self, Malformed> {
+        let epoch = body.try_get_u64().map_err(Malformed::new)?;
+        Table::decode(epoch, body).map(Arc::new).map_err(Malformed::new)
+    }
 }
 
 #[cfg(test)]
@@ -199,13 +236,15 @@ mod tests {
 
     #[test]
     fn table_round_trips_with_epoch() {
-        let table = Table::next_after(
+        let table = Arc::new(Table::next_after(
             Version { epoch: 4, digest: 0 },
             "a",
             vec![Name::from("a")],
             std::collections::BTreeMap::new(),
-        );
-        assert_eq!(decode_table(encode_table(&table)), Some(table));
-        assert_eq!(decode_table(Bytes::from_static(b"short")), None);
+        ));
+        let encoded = <Arc<Table>>::encode(&table).unwrap();
+        assert_eq!(encoded[..8], 4_u64.to_be_bytes());
+        assert_eq!(<Arc<Table>>::decode(encoded), Ok(table));
+        assert!(<Arc<Table>>::decode(Bytes::from_static(b"short")).is_err());
     }
 }

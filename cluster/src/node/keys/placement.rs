@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::leases::KeyLeases;
 use crate::{
+    call::PeerError,
     membership::{Record, State},
     node::{
         context::Context,
@@ -19,7 +20,6 @@ use crate::{
     },
     ownership::{Name, Ownership},
     placement::{Plan, PlannerState, Report, Table, mostly_unmeasured},
-    transport::rpc::RequestError,
 };
 
 /// The interval between checks of the members.
@@ -180,7 +180,7 @@ impl PlacementCoordinator {
     fn validate_reports(
         &mut self,
         cx: &Context,
-        responses: Vec<(Name, Result<Report, RequestError>)>,
+        responses: Vec<(Name, Result<Report, PeerError>)>,
         machine: &Ownership,
     ) -> Result<Vec<Report>, Duration> {
         if !responses.iter().map(|(node, _)| node).eq(machine.proposal().ring().nodes()) {
@@ -193,14 +193,13 @@ impl PlacementCoordinator {
             match response {
                 Ok(report) if (report.version, report.nodes) == current => reports.push(report),
                 Ok(_) => return Err(RETRY_DELAY),
-                // Earlier releases do not support the request, so the table is unchanged during an upgrade.
                 Err(error) => {
                     tracing::debug!(
                         %node,
                         %error,
                         "skipping placement planning because a node did not return its report"
                     );
-                    let has_failed = matches!(error, RequestError::Failed(_));
+                    let has_failed = matches!(error, PeerError::Rejected(_) | PeerError::Malformed(_));
                     return Err(if has_failed { PLAN_INTERVAL } else { RETRY_DELAY });
                 }
             }
@@ -330,7 +329,7 @@ mod tests {
         assert!(advance(3_000, node).is_empty(), "one round at a time");
         node.1.receive(
             &mut node.0,
-            PlacementResult::Reports(vec![("z".into(), Err(RequestError::TimedOut))]),
+            PlacementResult::Reports(vec![("z".into(), Err(PeerError::TimedOut))]),
             &node.2,
         );
         assert_eq!((advance(500, node).len(), advance(500, node).len()), (0, 1));

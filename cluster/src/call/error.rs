@@ -1,0 +1,131 @@
+//! The errors of peer calls: [`Rejection`] for the handler, and [`PeerError`] for the requester.
+
+use std::fmt::Display;
+
+use crate::transport::{
+    frame::MAX_BODY_BYTES,
+    rpc::{MAX_PENDING, REQUEST_TIMEOUT},
+};
+
+/// The message of [`RejectionKind::NotClustered`]. Release 1.3.0 reads it in place of a code.
+pub const NOT_CLUSTERED: &str = "clustering is disabled";
+
+/// The start of the message of [`RejectionKind::NoHandler`]. Release 1.3.0 reads it in place of a code.
+const NO_HANDLER: &str = "this node has no handler for requests";
+
+/// The reason that a call failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PeerError {
+    /// No live node has this name.
+    #[error("no live cluster node is named \"{0}\"")]
+    UnknownPeer(String),
+    /// There is no stream to the peer at the moment.
+    #[error("no stream to the cluster node \"{0}\" is currently open")]
+    NotConnected(String),
+    /// The request or its response exceeds [`MAX_BODY_BYTES`].
+    #[error("{0} bytes exceed the limit of {MAX_BODY_BYTES} for a message between cluster nodes")]
+    TooLarge(usize),
+    /// No response arrived within [`REQUEST_TIMEOUT`].
+    #[error("the request to the cluster node timed out after {} s", REQUEST_TIMEOUT.as_secs())]
+    TimedOut,
+    /// Too many requests are outstanding.
+    #[error("{MAX_PENDING} requests to cluster nodes are already pending")]
+    Busy,
+    /// The peer returned an error.
+    #[error("the cluster node returned an error: {0}")]
+    Rejected(Rejection),
+    /// The response could not be decoded, or the request could not be encoded.
+    #[error(transparent)]
+    Malformed(#[from] Malformed),
+    /// The node has shut down.
+    #[error("the cluster node has shut down")]
+    Stopped,
+}
+
+impl PeerError {
+    /// Classifies the error that the peer returned. Returns `None` if the peer did not return one.
+    #[must_use]
+    pub fn rejection_kind(&self) -> Option<RejectionKind> {
+        match self {
+            Self::Rejected(rejection) => Some(rejection.kind),
+            _ => None,
+        }
+    }
+}
+
+/// The reason that a body could not be encoded or decoded.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Malformed(String);
+
+impl Malformed {
+    /// Creates the error from its cause.
+    pub fn new(cause: impl Display) -> Self {
+        Self(cause.to_string())
+    }
+}
+
+/// The error that a node returns instead of a response. A message converts to one of
+/// [`RejectionKind::Other`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Rejection {
+    pub(crate) kind: RejectionKind,
+    pub(crate) message: String,
+}
+
+/// Why a peer returned an error instead of a response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RejectionKind {
+    /// The peer has never had a handler for the request.
+    NoHandler,
+    /// Like `NoHandler`, from a release before 1.0.0.
+    LegacyNoHandler,
+    /// The peer's component does not use clustering.
+    NotClustered,
+    /// Only the message describes the error.
+    Other,
+}
+
+impl Rejection {
+    /// The rejection of a component that does not use clustering.
+    #[must_use]
+    pub fn not_clustered() -> Self {
+        Self { kind: RejectionKind::NotClustered, message: NOT_CLUSTERED.to_owned() }
+    }
+
+    pub(crate) fn no_handler(kind: &str) -> Self {
+        Self { kind: RejectionKind::NoHandler, message: format!("{NO_HANDLER} of kind \"{kind}\"") }
+    }
+
+    /// Classifies the error of a response that has no code, as release 1.3.0 sends it.
+    pub(crate) fn without_code(message: String) -> Self {
+        let kind = if message.starts_with(NO_HANDLER) {
+            RejectionKind::NoHandler
+        } else if message == NOT_CLUSTERED {
+            RejectionKind::NotClustered
+        } else {
+            RejectionKind::Other
+        };
+
+        Self { kind, message }
+    }
+}
+
+impl From<String> for Rejection {
+    fn from(message: String) -> Self {
+        Self { kind: RejectionKind::Other, message }
+    }
+}
+
+impl From<&str> for Rejection {
+    fn from(message: &str) -> Self {
+        message.to_owned().into()
+    }
+}
+
+impl From<Malformed> for Rejection {
+    fn from(Malformed(message): Malformed) -> Self {
+        message.into()
+    }
+}
