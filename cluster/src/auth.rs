@@ -5,13 +5,7 @@
 //! or a private network if the traffic must be confidential. The caller reads the key file and decides
 //! whether a key is required. `transport::handshake` exchanges the proofs.
 
-use std::{
-    fmt,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::fmt;
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
@@ -62,23 +56,11 @@ pub enum KeyError {
 /// and accepts both. To rotate, add the new key as the second on all nodes, then swap the two on all nodes,
 /// then remove the old one.
 ///
-/// The key is the file's decoded text, regardless of encoding. Releases up to 0.1.0 used the file's raw
-/// bytes, including any byte-order mark. That form is also accepted, and is presented to nodes of those
-/// releases.
+/// The key is the file's decoded text, regardless of encoding. A file that is not text is used as it is.
 #[derive(Clone)]
 pub struct Key {
     mac: Hmac<Sha256>,
     secondary: Option<Hmac<Sha256>>,
-    /// The key as earlier releases read the file, if it differs.
-    legacy: Option<Arc<LegacyKey>>,
-}
-
-/// A key file as earlier releases read it.
-struct LegacyKey {
-    key: Key,
-    /// Whether a node of an earlier release rejected this form, which means that its file has no byte-order
-    /// mark.
-    rejected: AtomicBool,
 }
 
 impl Key {
@@ -87,32 +69,15 @@ impl Key {
     /// # Errors
     /// A length outside [`MIN_KEY_BYTES`]..=[`MAX_KEY_BYTES`], or more than [`MAX_KEYS`] keys.
     pub fn new(content: &[u8]) -> Result<Self, KeyError> {
-        let bytes: Vec<&[u8]> = content
-            .split(|byte| *byte == b'\n')
-            .map(<[u8]>::trim_ascii)
-            .filter(|secret| !secret.is_empty())
-            .collect();
+        let text = syntax::decode_text(content);
+        let mut secrets: Vec<&[u8]> = match &text {
+            Ok(text) => text.split(['\n', '\r']).map(|line| trim_key(line).as_bytes()).collect(),
+            // A key need not be text.
+            Err(_) => content.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).collect(),
+        };
 
-        // A key need not be text.
-        let Ok(text) = syntax::decode_text(content) else { return Self::from_secrets(&bytes) };
-        let lines: Vec<&[u8]> = text
-            .split(['\n', '\r'])
-            .map(|line| trim_key(line).as_bytes())
-            .filter(|secret| !secret.is_empty())
-            .collect();
-        if lines == bytes {
-            return Self::from_secrets(&lines);
-        }
-
-        match (Self::from_secrets(&lines), Self::from_secrets(&bytes)) {
-            (Ok(key), Ok(legacy)) => Ok(Self {
-                legacy: Some(Arc::new(LegacyKey { key: legacy, rejected: AtomicBool::new(false) })),
-                ..key
-            }),
-            // Keep accepting files that earlier releases accepted.
-            (Err(_), Ok(legacy)) => Ok(legacy),
-            (key, Err(_)) => key,
-        }
+        secrets.retain(|secret| !secret.is_empty());
+        Self::from_secrets(&secrets)
     }
 
     fn from_secrets(secrets: &[&[u8]]) -> Result<Self, KeyError> {
@@ -121,36 +86,15 @@ impl Key {
         if secrets.len() > MAX_KEYS {
             Err(KeyError::TooMany(secrets.len()))
         } else {
-            Ok(Self { mac, secondary, legacy: None })
+            Ok(Self { mac, secondary })
         }
     }
 
     /// Returns the key with which the opener computed `proof`, if this node has it.
     pub(crate) fn verify_proof(&self, transcript: &Tag, proof: &[u8]) -> Option<Self> {
-        let legacy = self.legacy.iter().flat_map(|legacy| legacy.key.macs());
-        let keys =
-            self.macs().chain(legacy).map(|mac| Self { mac: mac.clone(), secondary: None, legacy: None });
-        keys.into_iter().find(|key| constant_time_eq(&key.opener_proof(transcript), proof))
-    }
-
-    fn macs(&self) -> impl Iterator<Item = &Hmac<Sha256>> {
-        std::iter::once(&self.mac).chain(&self.secondary)
-    }
-
-    /// Returns the key to present to a node of an earlier release, and whether it is the raw-bytes form.
-    pub(crate) fn legacy_key(&self) -> (&Self, bool) {
-        match &self.legacy {
-            Some(legacy) if !legacy.rejected.load(Ordering::Relaxed) => (&legacy.key, true),
-            _ => (self, false),
-        }
-    }
-
-    /// Records that a node of an earlier release rejected the key from [`Self::legacy_key`]. The next
-    /// attempt uses the other form.
-    pub(crate) fn record_legacy_rejection(&self, is_raw_form: bool) {
-        if let Some(legacy) = &self.legacy {
-            legacy.rejected.store(is_raw_form, Ordering::Relaxed);
-        }
+        let macs = std::iter::once(&self.mac).chain(&self.secondary);
+        let mut keys = macs.map(|mac| Self { mac: mac.clone(), secondary: None });
+        keys.find(|key| constant_time_eq(&key.opener_proof(transcript), proof))
     }
 
     /// Derives a tag from the key, a purpose (`label`) and `parts`. Each part is length-prefixed, so
@@ -270,6 +214,7 @@ mod tests {
     #[test]
     fn invalid_key_length_is_rejected_with_remedy() {
         assert_eq!(Key::new(b"short\n").unwrap_err(), KeyError::TooShort(5));
+        assert_eq!(Key::new(&utf16("0123456789", u16::to_le_bytes)).unwrap_err(), KeyError::TooShort(10));
         assert_eq!(Key::new(&[b'x'; 5000]).unwrap_err(), KeyError::TooLong(5000));
         assert!(KeyError::TooShort(5).to_string().contains("openssl rand"));
     }
@@ -336,38 +281,11 @@ mod tests {
     }
 
     #[test]
-    fn legacy_key_form_is_accepted_and_presented_until_rejected() {
-        let transcript = transcript(b"a", b"b");
-        for file in
-            ["\u{feff}0123456789abcdef\n".as_bytes().to_vec(), utf16("0123456789abcdef", u16::to_le_bytes)]
-        {
-            let (now, before) = (Key::new(&file).unwrap(), Key::from_secrets(&[file.trim_ascii()]).unwrap());
-            let proof = before.opener_proof(&transcript);
-            assert_eq!(
-                now.verify_proof(&transcript, &proof).unwrap().accepter_proof(&transcript, b"x"),
-                before.accepter_proof(&transcript, b"x")
-            );
-            let (presented, is_raw_form) = now.legacy_key();
-            assert_eq!((presented.opener_proof(&transcript), is_raw_form), (proof, true));
-            now.record_legacy_rejection(true);
-            let (presented, is_raw_form) = now.legacy_key();
-            assert_eq!(
-                (presented.opener_proof(&transcript), is_raw_form),
-                (key("0123456789abcdef").opener_proof(&transcript), false)
-            );
-            now.record_legacy_rejection(false);
-            assert!(now.legacy_key().1);
-        }
-    }
-
-    #[test]
     fn binary_key_is_used_unchanged() {
         let transcript = transcript(b"a", b"b");
         let bytes = [&[0xfe; 8][..], b"\x00abc\xff\r", &[0x80; 8]].concat();
         let expected = Key::from_secrets(&[&bytes]).unwrap().opener_proof(&transcript);
         assert_eq!(Key::new(&bytes).unwrap().opener_proof(&transcript), expected);
-        // Ten characters are too few, but earlier releases counted 22 bytes.
-        assert!(Key::new(&utf16("0123456789", u16::to_le_bytes)).is_ok());
     }
 
     #[test]

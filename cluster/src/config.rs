@@ -66,11 +66,8 @@ pub struct Config {
     pub tls: Option<Arc<dyn PeerTls>>,
     /// The interval between gossip rounds.
     pub gossip_interval: Duration,
-    /// Above this cluster size gossip is disabled, unless a node of an earlier release needs it.
+    /// Above this cluster size gossip is disabled.
     pub max_gossip_nodes: usize,
-    /// Whether one connection may serve both directions. Upgrade tests disable this to mimic earlier
-    /// releases.
-    pub duplex: bool,
     /// The supported peer protocol versions, normally [`Protocols::SUPPORTED`]. Upgrade tests use other
     /// values.
     pub protocols: Protocols,
@@ -132,7 +129,6 @@ impl Config {
             tls: None,
             gossip_interval: DEFAULT_GOSSIP_INTERVAL,
             max_gossip_nodes: DEFAULT_MAX_GOSSIP_NODES,
-            duplex: true,
             protocols: Protocols::SUPPORTED,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             partition_policy: PartitionPolicy::default(),

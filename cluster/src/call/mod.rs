@@ -3,13 +3,15 @@
 
 mod body;
 mod error;
+mod kinds;
 mod raw;
 
 pub use body::{Body, Json};
 pub use error::{Malformed, NOT_CLUSTERED, PeerError, Rejection, RejectionKind};
+pub(crate) use kinds::is_unsupported;
 pub use raw::RequestError;
 
-/// A kind of request between nodes. `docs/development/formats.md` lists all of them.
+/// A kind of request between nodes. Add a new kind to `kinds.rs` and to `docs/development/formats.md`.
 ///
 /// ```
 /// use cluster::{Json, PeerCall, PeerCalls, PeerError};

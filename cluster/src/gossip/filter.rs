@@ -32,9 +32,9 @@ pub(crate) fn digest_bytes<'a>(names: impl Iterator<Item = &'a str>) -> usize {
     names.map(|name| name.len() + DIGEST_BYTES_PER_NODE).sum()
 }
 
-/// Returns whether the digest has capacity for another name.
-pub(crate) fn has_capacity(digest_bytes: usize, name: &str) -> bool {
-    digest_bytes + name.len() + DIGEST_BYTES_PER_NODE <= MAX_DIGEST_BYTES
+/// Returns whether the digest has capacity for another entry.
+pub(crate) fn has_capacity(digest_bytes: usize) -> bool {
+    digest_bytes + DIGEST_BYTES_PER_NODE <= MAX_DIGEST_BYTES
 }
 
 /// The maximum total size of all processes' keys and values. A multiple of what the largest cluster needs.
@@ -162,7 +162,7 @@ impl Filter {
 fn fits(states: &BTreeMap<ChitchatId, NodeState>, processes: &[Identity]) -> bool {
     let unknown = processes.iter().filter(|process| !states.contains_key(&chitchat_id(process)));
     let known = states.keys().map(|id| &*id.node_id);
-    has_capacity(digest_bytes(known.chain(unknown.map(|process| &*process.name))), "")
+    has_capacity(digest_bytes(known.chain(unknown.map(|process| &*process.name))))
 }
 
 fn chitchat_id(process: &Identity) -> ChitchatId {

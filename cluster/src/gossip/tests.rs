@@ -181,7 +181,7 @@ async fn flood_of_fake_nodes_is_bounded() {
     b.wait_until_sees(&a).await;
     let known = b.seen.borrow();
     assert!(known.len() >= 500, "gossip must be accepted up to the capacity");
-    assert!(has_capacity(digest_bytes(known.iter().map(|seen| &*seen.identity.name)), ""));
+    assert!(has_capacity(digest_bytes(known.iter().map(|seen| &*seen.identity.name))));
 }
 
 /// A message with a delta that sets ten values of 5 kB of a process, as versions from `first` on.
@@ -233,7 +233,7 @@ async fn oversized_values_restart_loop_and_mute_sender() {
 #[test]
 fn digest_capacity_depends_on_name_length() {
     let names: Vec<_> = (0..500).map(|index| format!("collector-{index:03}.collector-cluster")).collect();
-    assert!(has_capacity(digest_bytes(names.iter().map(String::as_str)), "collector-500.collector-cluster"));
+    assert!(has_capacity(digest_bytes(names.iter().map(String::as_str))));
     let long: Vec<_> = (0..300).map(|index| format!("{index:0>128}")).collect();
-    assert!(!has_capacity(digest_bytes(long.iter().map(String::as_str)), "x"));
+    assert!(!has_capacity(digest_bytes(long.iter().map(String::as_str))));
 }

@@ -35,7 +35,7 @@ impl QueueId {
 pub enum Backlogs {
     /// Exactly these queues are behind.
     Listed(BTreeSet<QueueId>),
-    /// Any queue may be behind: the node's version does not publish them, or there are too many.
+    /// Any queue may be behind: there are too many to list.
     Unknown,
 }
 

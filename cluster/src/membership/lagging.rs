@@ -168,11 +168,11 @@ mod tests {
     #[test]
     fn only_participants_that_publish_their_queues_count_as_keeping_up() {
         let leaving = Record { state: State::Terminating, ..node("b", &[]) };
-        let earlier_release = Record { backlogs: Backlogs::Unknown, ..node("b", &[]) };
+        let unlisted = Record { backlogs: Backlogs::Unknown, ..node("b", &[]) };
 
         assert_eq!(lagging(&[node("a", &["x"])]), "");
         assert_eq!(lagging(&[node("a", &["x"]), leaving]), "");
-        assert_eq!(lagging(&[node("a", &["x"]), earlier_release.clone()]), "");
-        assert_eq!(lagging(&[node("a", &[]), earlier_release]), "");
+        assert_eq!(lagging(&[node("a", &["x"]), unlisted.clone()]), "");
+        assert_eq!(lagging(&[node("a", &[]), unlisted]), "");
     }
 }

@@ -3,8 +3,7 @@
 /// What a node has concluded about its majority.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Side {
-    /// The node has no evidence against a majority, but has not had one for long. Older releases always
-    /// report this.
+    /// The node has no evidence against a majority, but has not had one for long.
     #[default]
     Undecided,
     /// The node has had the majority for longer than a minority can mistake itself for one.

@@ -111,13 +111,12 @@ pub(crate) struct Metrics {
 /// An open connection, for the gauges.
 pub(crate) struct OpenConnection<'a> {
     metrics: &'a Metrics,
-    directions: i64,
 }
 
 impl Drop for OpenConnection<'_> {
     fn drop(&mut self) {
         self.metrics.connections.dec();
-        self.metrics.streams.sub(self.directions);
+        self.metrics.streams.sub(2);
     }
 }
 
@@ -335,11 +334,11 @@ impl Metrics {
         Arc::new(Self::new("test", &Registry::new()).unwrap())
     }
 
-    /// Counts a connection that serves `directions` directions until the returned guard is dropped.
-    pub(crate) fn open_connection(&self, directions: i64) -> OpenConnection<'_> {
+    /// Counts a connection and its two directions until the returned guard is dropped.
+    pub(crate) fn open_connection(&self) -> OpenConnection<'_> {
         self.connections.inc();
-        self.streams.add(directions);
-        OpenConnection { metrics: self, directions }
+        self.streams.add(2);
+        OpenConnection { metrics: self }
     }
 
     pub(crate) fn sent(&self, kind: FrameKind) -> &IntCounter {

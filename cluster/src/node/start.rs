@@ -90,7 +90,6 @@ fn local(cx: &Context, clock: &Clock) -> LocalNode {
     LocalNode {
         protocols: config.protocols,
         key: ArcSwapOption::from_pointee(config.key.clone()),
-        duplex: config.duplex,
         ..LocalNode::new(&config.cluster_name, cx.me().clone(), clock.clone(), cx.metrics.clone())
     }
 }

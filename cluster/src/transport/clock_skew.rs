@@ -148,7 +148,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn invalid_pongs_are_ignored_without_overflow() {
         let ours = skews(0);
-        assert_eq!(ours.pong(b""), Bytes::new(), "an older peer sends an empty ping");
+        assert_eq!(ours.pong(b""), Bytes::new(), "an empty ping gets an empty pong");
         ours.record_pong(&peer(), Bytes::new());
         ours.record_pong(&peer(), Bytes::from_static(&[0xff; 16]));
         assert_eq!(ours.get("b"), None, "a send time in the future must be ignored");

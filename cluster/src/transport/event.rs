@@ -35,9 +35,9 @@ pub(crate) enum PeerEvent {
     Hello { hello: PeerHello, decision_tx: AdmissionSender },
     /// A dial completed its handshake. Nothing is read until the stream is routed.
     Dialed { addr: SocketAddr, stream: StreamId, peer: Record, nodes: Nodes, mode: Mode },
-    /// A peer opened a stream to this node. `duplex` is its ID if this node may also send on it.
-    Accepted { peer: Record, duplex: Option<StreamId> },
-    /// A stream that this node may send on did not open, or has ended.
+    /// A peer opened a persistent stream to this node.
+    Accepted { peer: Record, stream: StreamId },
+    /// A persistent stream did not open, or has ended.
     Closed { addr: SocketAddr, stream: StreamId, error: DialError },
     /// A peer sent node records.
     Nodes { from: Identity, nodes: Nodes },

@@ -71,7 +71,7 @@ impl Step {
 /// The reason that a peer rejects a stream. The discriminants are the wire values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum RejectReason {
-    /// Another protocol version.
+    /// Another protocol version, or a peer that needs a deleted part of this one.
     Version = 1,
     /// Another cluster name.
     Name = 2,
@@ -83,8 +83,7 @@ pub(crate) enum RejectReason {
     Generation = 5,
     /// The advertised address does not lead to the peer.
     Advertise = 6,
-    /// The member table has no capacity for another name, or gossip's digest has none while a node needs
-    /// gossip.
+    /// The member table has no capacity for another name.
     Full = 7,
     /// The opener broke the protocol.
     Protocol = 8,
@@ -152,7 +151,10 @@ impl RejectReason {
     /// Returns the remedy from the perspective of the rejected node.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
-            Self::Version => "run the same release on all nodes, or upgrade to an intermediate release first",
+            Self::Version => {
+                "run the same release on all nodes; nodes older than 1.3.0 must be upgraded to 1.3.0 first, or the \
+                 whole cluster stopped and started on the same storage"
+            }
             Self::Name => "give all nodes the same --cluster.name",
             Self::Key => "give all nodes the same --cluster.key-file",
             Self::Conflict => "give this node a different --cluster.node-name, or stop the other process",
@@ -161,9 +163,7 @@ impl RejectReason {
                 "set --cluster.advertise-address to an address at which peers can reach this node's \
                  --server.http.listen-addr"
             }
-            Self::Full => {
-                "run the latest release on all nodes, or use shorter --cluster.node-name values or fewer nodes"
-            }
+            Self::Full => "run fewer nodes, or keep their --cluster.node-name across restarts",
             Self::Protocol => "run the same release on all nodes and check for proxies between them",
             Self::Unavailable => "none needed: the connection is retried",
             Self::Tls => ENABLE_TLS_REMEDY,

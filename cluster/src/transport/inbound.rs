@@ -14,7 +14,6 @@ use super::{
     outbox::Outbox,
     pool::StreamSignals,
     stream::{Side, Stream, Transport},
-    stream_limit::StreamLimit,
     wire::{Intent, Mode, Nodes, Reject},
 };
 
@@ -29,7 +28,6 @@ const LINGER: Duration = Duration::from_secs(2);
 pub(crate) struct Inbound {
     transport: Arc<Transport>,
     handshakes: Arc<Semaphore>,
-    limit: StreamLimit,
     /// Whether streams require TLS with a verified certificate.
     pub(crate) needs_tls: bool,
 }
@@ -37,7 +35,7 @@ pub(crate) struct Inbound {
 impl Inbound {
     pub(crate) fn new(transport: Arc<Transport>, needs_tls: bool) -> Self {
         let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
-        Self { transport, handshakes, limit: StreamLimit::default(), needs_tls }
+        Self { transport, handshakes, needs_tls }
     }
 
     /// Counts and logs a peer that was rejected before it could open a stream.
@@ -66,8 +64,7 @@ impl Inbound {
         };
 
         match (session.intent, session.mode) {
-            (Intent::Link, Mode::Duplex) => drop(tokio::spawn(self.serve_duplex(session))),
-            (Intent::Link, Mode::Simplex) => drop(tokio::spawn(self.serve_simplex(session))),
+            (Intent::Link, Mode::Duplex) => drop(tokio::spawn(self.serve_link(session))),
             // The opener closes the stream once it has read the response.
             _ => drop(timeout(LINGER, session.writer.closed()).await),
         }
@@ -79,8 +76,8 @@ impl Inbound {
         decision_rx.await.map_err(|_| RejectReason::Unavailable.reject("the peer is shutting down"))?
     }
 
-    /// Serves a duplex stream. The node also sends on it, and keeps one per peer.
-    async fn serve_duplex(self, session: Session) {
+    /// Serves a persistent stream. The node also sends on it, and keeps one per peer.
+    async fn serve_link(self, session: Session) {
         let transport = &*self.transport;
         let id = transport.pool.next_accepted();
         let outbox = Outbox::new(transport.local.metrics.clone());
@@ -89,32 +86,15 @@ impl Inbound {
         let addr = session.peer.identity.addr;
         let stream = Stream::new(transport, id, session.peer.identity.clone(), outbox);
 
-        let delivered =
-            transport.send_event(PeerEvent::Accepted { peer: session.peer, duplex: Some(id) }).await;
+        let delivered = transport.send_event(PeerEvent::Accepted { peer: session.peer, stream: id }).await;
         if !delivered || routed.await.is_err() {
             return transport.pool.close(id);
         }
 
         let error = tokio::select! {
-            error = stream.run(session.reader, session.writer, Side::Accepter, Mode::Duplex) => error,
+            error = stream.run(session.reader, session.writer, Side::Accepter) => error,
             _ = closed => return,
         };
         transport.send_event(PeerEvent::Closed { addr, stream: id, error }).await;
-    }
-
-    /// Serves a simplex stream, on which this node only sends responses.
-    async fn serve_simplex(self, session: Session) {
-        let transport = &*self.transport;
-        let peer = session.peer.identity.clone();
-        let outbox = Outbox::new(transport.local.metrics.clone());
-        let stream = Stream::new(transport, transport.pool.next_accepted(), peer.clone(), outbox);
-        let mut permit = self.limit.acquire(&peer);
-        transport.send_event(PeerEvent::Accepted { peer: session.peer, duplex: None }).await;
-        tokio::select! {
-            error = stream.run(session.reader, session.writer, Side::Accepter, Mode::Simplex) => {
-                tracing::debug!(?peer, %error, "inbound stream ended");
-            }
-            () = permit.evicted() => {}
-        }
     }
 }

@@ -19,8 +19,6 @@ pub(crate) struct LocalNode {
     pub(crate) protocols: Protocols,
     pub(crate) cluster: Arc<str>,
     pub(crate) key: ArcSwapOption<Key>,
-    /// Whether it offers and accepts streams that serve both directions.
-    pub(crate) duplex: bool,
     pub(crate) record: watch::Sender<Record>,
     pub(crate) members: Mutex<Summary>,
     pub(crate) heartbeats: Heartbeats,
@@ -29,13 +27,12 @@ pub(crate) struct LocalNode {
 }
 
 impl LocalNode {
-    /// Creates the state for a node of this release without a key.
+    /// Creates the state for a node without a key.
     pub(crate) fn new(cluster: &str, record: Record, clock: Clock, metrics: Arc<Metrics>) -> Self {
         Self {
             protocols: Protocols::SUPPORTED,
             cluster: cluster.into(),
             key: ArcSwapOption::empty(),
-            duplex: true,
             record: watch::Sender::new(record),
             members: Mutex::default(),
             heartbeats: Heartbeats::default(),

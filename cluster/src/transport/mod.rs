@@ -24,7 +24,6 @@ pub(crate) mod quorum_report;
 mod rejection_log;
 pub(crate) mod rpc;
 pub(crate) mod stream;
-mod stream_limit;
 mod timeouts;
 mod tls;
 pub(crate) mod wire;

@@ -65,6 +65,6 @@ impl Outbound {
         if !delivered || mode == Mode::CallBack || routed.await.is_err() {
             return Ok(());
         }
-        Err(stream.run(reader, writer, Side::Opener, mode).await)
+        Err(stream.run(reader, writer, Side::Opener).await)
     }
 }

@@ -22,7 +22,7 @@ impl Protocols {
         if one < other { Self { oldest: one, newest: other } } else { Self { oldest: other, newest: one } }
     }
 
-    /// Converts the fields of a handshake message. Releases with a single version omit `oldest`.
+    /// Converts the fields of a handshake message. An `oldest` of 0 stands for a single version.
     pub(crate) const fn from_wire(oldest: u32, newest: u32) -> Self {
         Self::new(if oldest == 0 { newest } else { oldest }, newest)
     }

@@ -1,12 +1,12 @@
-//! Reports rejected streams and dropped messages. Each is counted, and logged with a remedy once per address
-//! and reason. The state for this is bounded regardless of the number of clients.
+//! Reports rejected streams, dropped messages and unsupported requests. Each is logged with a remedy once per
+//! address and reason. The state for this is bounded regardless of the number of clients.
 
 use std::{collections::HashMap, net::SocketAddr, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::{LocalNode, RejectReason, frame::FrameKind, handshake::RejectedStream};
+use super::{LocalNode, RejectReason, frame::FrameKind, handshake::RejectedStream, wire::sanitize};
 use crate::membership::Identity;
 
 /// How long a repeated violation by the same peer is not logged again as a warning.
@@ -20,6 +20,7 @@ const MAX_ENTRIES: usize = 1024;
 enum Violation {
     RejectedStream(RejectReason),
     DroppedMessage(FrameKind),
+    UnsupportedRequest,
 }
 
 /// Counts violations and logs each once. Clones share the state.
@@ -76,6 +77,19 @@ impl RejectionLog {
         }
         let remedy = RejectReason::Protocol.remedy();
         tracing::warn!(%address, node = %peer.name, ?kind, %cause, remedy, "dropped a peer's message");
+    }
+
+    /// Reports a peer's request of a kind that this release does not implement.
+    pub(crate) fn record_unsupported_request(&self, peer: &Identity, kind: &str) {
+        let address = format_ip(Some(peer.addr));
+        let kind = sanitize(kind);
+
+        if !self.is_first(address.clone(), Violation::UnsupportedRequest) {
+            tracing::debug!(%address, node = %peer.name, kind, "rejected an unsupported request again");
+            return;
+        }
+        let remedy = RejectReason::Version.remedy();
+        tracing::warn!(%address, node = %peer.name, kind, remedy, "rejected an unsupported request of a peer");
     }
 
     fn is_first(&self, address: String, violation: Violation) -> bool {

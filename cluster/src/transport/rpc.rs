@@ -21,7 +21,7 @@ use super::{
     frame::MAX_BODY_BYTES,
     wire::{Response, sanitize},
 };
-use crate::call::{PeerError, Rejection};
+use crate::call::{self, PeerError, Rejection};
 
 /// The timeout for a response, on both the requesting and the handling side.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -121,6 +121,12 @@ impl Handlers {
             table.insert(kind.to_owned(), handler.clone());
             table
         });
+    }
+
+    /// Returns whether a request of `kind` needs a protocol that this release lacks.
+    pub(crate) fn is_unsupported(&self, kind: &str) -> bool {
+        let table = self.table.load();
+        !table.contains_key(kind) && call::is_unsupported(kind, |kind| table.contains_key(kind))
     }
 
     /// Handles a request.

@@ -23,7 +23,7 @@ use super::{
     rejection_log::RejectionLog,
     rpc::Handlers,
     timeouts::{IDLE_TIMEOUT, heartbeat_interval},
-    wire::{self, Mode, Request, Response},
+    wire::{self, Request, Response},
 };
 use crate::{membership::Identity, ownership::Envelope};
 
@@ -103,20 +103,14 @@ impl<'a> Stream<'a> {
     }
 
     /// Serves the stream until it ends, and returns the reason.
-    pub(super) async fn run(
-        &self,
-        mut reader: FrameReader,
-        writer: FrameWriter,
-        side: Side,
-        mode: Mode,
-    ) -> DialError {
+    pub(super) async fn run(&self, mut reader: FrameReader, writer: FrameWriter, side: Side) -> DialError {
         let Transport { local, rejections, .. } = self.transport;
-        let _open = local.metrics.open_connection(if mode == Mode::Duplex { 2 } else { 1 });
+        let _open = local.metrics.open_connection();
 
         let error = tokio::select! {
             error = self.read(&mut reader) => error,
             error = self.write(writer) => error,
-            never = self.ping(side, mode) => match never {},
+            never = self.ping(side) => match never {},
             () = self.finish() => FrameError::Closed.into(),
         };
 
@@ -145,18 +139,15 @@ impl<'a> Stream<'a> {
     }
 
     /// Sends pings. A ping and its response are a heartbeat for both ends but measure clock skew only for the
-    /// sender, so the ends of a duplex stream alternate.
-    async fn ping(&self, side: Side, mode: Mode) -> Infallible {
-        if side == Side::Accepter && mode != Mode::Duplex {
-            return std::future::pending().await;
-        }
+    /// sender, so the ends of a stream alternate.
+    async fn ping(&self, side: Side) -> Infallible {
         let local = &self.transport.local;
         loop {
             self.outbox.push(FrameKind::Ping, local.skews.ping());
             if side == Side::Accepter {
                 self.pinged.notified().await;
             }
-            let intervals = if (side, mode) == (Side::Opener, Mode::Duplex) { 2 } else { 1 };
+            let intervals = if side == Side::Opener { 2 } else { 1 };
             sleep(intervals * heartbeat_interval(local.members().count)).await;
         }
     }
@@ -271,6 +262,10 @@ impl<'a> Stream<'a> {
         let id = request.id;
         let outbox = self.outbox.clone();
         let handlers = self.transport.handlers.clone();
+
+        if handlers.is_unsupported(&request.kind) {
+            self.transport.rejections.record_unsupported_request(&self.peer, &request.kind);
+        }
 
         let Ok(permit) = self.requests.clone().try_acquire_owned() else {
             let error = format!("more than {MAX_REQUESTS_PER_PEER} concurrent requests");

@@ -53,25 +53,24 @@ pub(crate) struct Node {
     pub(crate) zone: String,
     #[prost(message, optional, tag = "14")]
     pub(crate) targets_digest: Option<Digest>,
-    /// [`crate::PartitionPolicy`]. Releases without policies omit it.
+    /// [`crate::PartitionPolicy`].
     #[prost(uint32, tag = "15")]
     pub(crate) policy: u32,
-    /// How many of the digest's keys are not targets. Older releases omit it.
+    /// How many of the digest's keys are not targets.
     #[prost(uint64, tag = "21")]
     pub(crate) internal_keys: u64,
-    /// Omitted for [`Backlogs::Unknown`], and by older releases.
+    /// Omitted for [`Backlogs::Unknown`].
     #[prost(message, optional, tag = "22")]
     pub(crate) backlogs: Option<Queues>,
     #[prost(bool, tag = "23")]
     pub(crate) has_stalled: bool,
-    /// [`Side`]. Older releases omit it.
+    /// [`Side`].
     #[prost(uint32, tag = "24")]
     pub(crate) side: u32,
-    /// Older releases omit it.
     #[prost(bool, tag = "25")]
     pub(crate) is_seed: bool,
     /// In a member list, the time since the sender's last sign of life from the process. This is not part of
-    /// the record. Older releases omit it.
+    /// the record.
     #[prost(uint64, tag = "26")]
     pub(crate) silent_ms: u64,
 }
@@ -123,14 +122,13 @@ pub(crate) struct Hello {
     /// The hash of the opener's live members (see `Summary`), or 0 if unavailable.
     #[prost(fixed64, tag = "7")]
     pub(crate) members_hash: u64,
-    /// The compression methods that the opener supports, as bits: [`COMPRESSION`]. Earlier releases support
-    /// none.
+    /// The compression methods that the opener supports, as bits: [`COMPRESSION`].
     #[prost(uint32, tag = "8")]
     pub(crate) compression: u32,
     /// The oldest version that the opener supports, or 0 if it equals the newest.
     #[prost(uint32, tag = "9")]
     pub(crate) oldest_protocol: u32,
-    /// The dialled address. Setting it offers [`Mode::Duplex`]. Earlier releases omit it.
+    /// The dialled address. A peer that omits it needs simplex streams, and is rejected.
     #[prost(string, tag = "10")]
     pub(crate) dialled: String,
 }
@@ -151,22 +149,20 @@ pub(crate) struct Challenge {
     /// The version that the stream uses; 0 is the first.
     #[prost(uint32, tag = "4")]
     pub(crate) protocol: u32,
-    /// Whether the key is the decoded text of its file. Releases that omit this use the raw bytes; see
-    /// [`crate::Key`].
+    /// Always set. Without it, release 1.3.0 presents the raw bytes of its key file instead of their text.
     #[prost(bool, tag = "5")]
     pub(crate) textual_key: bool,
-    /// The stream's mode. Earlier releases omit it, which means [`Mode::Simplex`].
-    #[prost(enumeration = "Mode", tag = "6")]
+    /// The stream's [`Mode`]. A peer that omits it needs simplex streams, and is rejected. As a prost
+    /// enumeration, the field would be omitted for the first variant.
+    #[prost(int32, tag = "6")]
     pub(crate) mode: i32,
 }
 
-/// Which sides send on a persistent stream.
+/// Whether a persistent stream stays open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
 #[repr(i32)]
 pub(crate) enum Mode {
-    /// Only the opener sends. The other side responds, and opens its own stream.
-    Simplex = 0,
-    /// Both sides send, and both support [`Probe`].
+    /// The stream stays open, and both sides send on it.
     Duplex = 1,
     /// The stream ends after the handshake, because the other side must open the duplex stream.
     CallBack = 2,

@@ -1,4 +1,4 @@
-//! Seeded fault sequences with complete nodes on the in-memory network, some using the released protocol.
+//! Seeded fault sequences with complete nodes on the in-memory network.
 //! Streams break while they open, and nodes restart at each other's addresses. The simulation in `sharding`
 //! covers the ownership rules; these tests cover the streams below them. `SIM_SEEDS=500` runs more seeds.
 
@@ -31,7 +31,6 @@ enum Faults {
 struct Process {
     node: MemoryNode,
     component: MockComponent,
-    duplex: bool,
     leaving: Option<JoinHandle<()>>,
 }
 
@@ -65,10 +64,9 @@ impl ChaosRun {
         run.processes.iter().for_each(|process| process.node.crash());
     }
 
-    /// Starts a node. Odd seeds include nodes of the released protocol; with even seeds gossip is disabled.
+    /// Starts a node. With even seeds, gossip is disabled.
     fn start(&mut self, index: usize) -> Process {
-        let is_mixed = self.seed % 2 == 1;
-        let duplex = !is_mixed || self.rng.random_bool(0.6);
+        let has_gossip = self.seed % 2 == 1;
         let all: Vec<_> = (1..=ADDRESSES).map(addr).collect();
         let free =
             all.iter().filter(|address| self.processes.iter().all(|process| process.node.addr != **address));
@@ -76,12 +74,11 @@ impl ChaosRun {
         let address = free[self.rng.random_range(0..free.len())];
         let name = format!("n{index}");
         let node = MemoryNode::start_with(&self.network, &self.clock, &name, address, &all, |config| {
-            config.duplex = duplex;
             config.partition_policy = self.policy;
-            config.max_gossip_nodes = if is_mixed { NODES } else { 0 };
+            config.max_gossip_nodes = if has_gossip { NODES } else { 0 };
         });
         let component = MockComponent::claim(&node.cluster, "scrape", &keys(), 1_000);
-        Process { node, component, duplex, leaving: None }
+        Process { node, component, leaving: None }
     }
 
     fn restart(&mut self, index: usize) {
@@ -153,12 +150,10 @@ impl ChaosRun {
 
     /// Returns whether every node sees all nodes with no surplus connections, and each key has one owner.
     fn is_converged(&self) -> bool {
-        let duplex = self.processes.iter().filter(|process| process.duplex).count();
         let is_connected = |process: &Process| {
-            let shared = if process.duplex { duplex - 1 } else { 0 };
             process.leaving.is_none()
                 && participants(&process.node.cluster).len() == NODES
-                && process.connections() == (2 * (NODES - 1) - shared) as f64
+                && process.connections() == (NODES - 1) as f64
         };
         let components: Vec<_> = self.processes.iter().map(|process| &process.component).collect();
         self.processes.iter().all(is_connected) && each_held_once(&components, &keys())
@@ -177,9 +172,8 @@ impl Process {
 
     fn describe(&self) -> String {
         format!(
-            "{}: duplex {}, {} connections, sees {:?}, holds {:?}, problem {:?}",
+            "{}: {} connections, sees {:?}, holds {:?}, problem {:?}",
             self.node.addr,
-            self.duplex,
             self.connections(),
             participants(&self.node.cluster),
             self.component.keys(),

@@ -7,7 +7,8 @@ use std::{
 };
 
 use crate::harness::{
-    MockComponent, Node, bind, each_held_once, key, participants, stall_count, wait_until, watch_for_stalls,
+    MockComponent, Node, TestCall, bind, each_held_once, key, participants, stall_count, wait_until,
+    watch_for_stalls,
 };
 use crate::raw_client::{
     Heard, Hello, Intent, NodeRecord, NodeRecords, PeerRequest, Probe, RawClient, connect_as, fake_node,
@@ -60,11 +61,23 @@ async fn cluster_of_three() -> [Node; 3] {
     nodes
 }
 
+/// Stops the third node, so that a raw client can take its place, and returns its record. Its listener stays,
+/// because a refused connection would prove that the process is gone.
+async fn displace_rogue(nodes: &[Node; 3]) -> NodeRecord {
+    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
+    nodes[2].cluster.shutdown();
+    wait_until(TIMEOUT, "the stream of the stopped node is closed", || streams(&nodes[0]) == 2.0).await;
+    rogue
+}
+
 /// Asserts that the two well-behaved nodes still communicate and that no node was declared dead.
 async fn assert_others_work(nodes: &[Node; 3]) {
-    nodes[1].cluster.on_request("echo", |body| async move { Ok(body) });
-    let response =
-        timeout(TIMEOUT, nodes[0].cluster.request("b", "echo", Bytes::from_static(b"still here"))).await;
+    nodes[1].cluster.calls().serve(&TestCall("echo"), |body| async move { Ok(body) });
+    let response = timeout(
+        TIMEOUT,
+        nodes[0].cluster.calls().ask(&TestCall("echo"), "b", &Bytes::from_static(b"still here")),
+    )
+    .await;
     assert_eq!(response.unwrap(), Ok(Bytes::from_static(b"still here")));
     let seen = participants(&nodes[0].cluster);
     assert!(seen.contains(&"a".to_owned()) && seen.contains(&"b".to_owned()), "{seen:?}");
@@ -143,7 +156,6 @@ async fn invalid_hellos_are_rejected_with_their_reasons() {
 #[tokio::test]
 async fn oversized_frames_close_stream_before_and_after_handshake() {
     let nodes = cluster_of_three().await;
-    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let lengths = [u32::MAX, 1 << 30, 16 * 1024 + 64];
     for length in lengths {
         let client = RawClient::dial(nodes[0].addr).await;
@@ -155,6 +167,7 @@ async fn oversized_frames_close_stream_before_and_after_handshake() {
             "expected one rejection frame before the stream ends"
         );
     }
+    let rogue = displace_rogue(&nodes).await;
     let before = rejection_count(&nodes[0], "protocol");
     let mut stream = connect_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
     stream.sender.send(Bytes::copy_from_slice(&u32::MAX.to_be_bytes())).await.unwrap();
@@ -173,40 +186,24 @@ async fn oversized_frames_close_stream_before_and_after_handshake() {
 #[tokio::test]
 async fn peer_that_stops_reading_is_disconnected() {
     let nodes = cluster_of_three().await;
-    nodes[0].cluster.on_request("much", |_| async { Ok(Bytes::from(vec![7; 1 << 20])) });
-    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
+    nodes[0].cluster.calls().serve(&TestCall("much"), |_| async { Ok(Bytes::from(vec![7; 1 << 20])) });
+    let rogue = displace_rogue(&nodes).await;
     let mut stream = connect_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
-    wait_until(TIMEOUT, "the peer's stream is open", || streams(&nodes[0]) == 5.0).await;
+    wait_until(TIMEOUT, "the peer's stream is open", || streams(&nodes[0]) == 4.0).await;
     let started_at = Instant::now();
     for id in 0..100 {
-        stream.send(kind::REQUEST, &PeerRequest { id, kind: "much".into() }.encode_to_vec()).await;
+        stream.send(kind::REQUEST, &PeerRequest { id, kind: "test much".into() }.encode_to_vec()).await;
     }
     assert_others_work(&nodes).await;
     // The peer stays connected but reads nothing.
-    wait_until(TIMEOUT, "the peer's stream is closed", || streams(&nodes[0]) == 4.0).await;
+    wait_until(TIMEOUT, "the peer's stream is closed", || streams(&nodes[0]) == 2.0).await;
     let waiting = started_at.elapsed();
     assert!(waiting >= Duration::from_secs(5), "a 5 s stall must be tolerated: {waiting:?}");
     assert_others_work(&nodes).await;
 }
 
 #[tokio::test]
-async fn simplex_streams_per_peer_are_limited() {
-    let nodes = cluster_of_three().await;
-    let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
-    let mut opened = Vec::new();
-    for _ in 0..40 {
-        opened.push(connect_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await);
-    }
-    let max_streams = 6.0;
-    wait_until(TIMEOUT, "the older streams are closed", || streams(&nodes[0]) <= max_streams).await;
-    for stream in &mut opened[..37] {
-        timeout(TIMEOUT, stream.read_to_end()).await.unwrap();
-    }
-    assert_others_work(&nodes).await;
-}
-
-#[tokio::test]
-async fn one_duplex_stream_per_peer_is_kept() {
+async fn one_stream_per_peer_is_kept() {
     let nodes = cluster_of_three().await;
     let rogue = identify(nodes[2].addr, CLUSTER, Some(SECRET)).await;
     let hello = Hello { dialled: nodes[0].addr.to_string(), ..hello(CLUSTER, rogue, Intent::Link, true) };
@@ -226,10 +223,7 @@ async fn one_duplex_stream_per_peer_is_kept() {
 #[tokio::test]
 async fn extreme_probes_are_harmless_and_oversized_one_closes_stream() {
     let nodes = cluster_of_three().await;
-    let (b, rogue) = (
-        identify(nodes[1].addr, CLUSTER, Some(SECRET)).await,
-        identify(nodes[2].addr, CLUSTER, Some(SECRET)).await,
-    );
+    let (b, rogue) = (identify(nodes[1].addr, CLUSTER, Some(SECRET)).await, displace_rogue(&nodes).await);
     let mut stream = connect_as(rogue, nodes[0].addr, CLUSTER, Some(SECRET)).await;
     for time in [0, 1 << 40, u64::MAX] {
         let heard = [None, Some(b.clone())].map(|node| Heard { node, ago_ms: time }).into();
@@ -249,14 +243,13 @@ async fn message_flood_does_not_affect_keys_or_memory() {
     let nodes = cluster_of_three().await;
     let keys: Vec<u64> = (0..60).collect();
     let components: Vec<_> =
-        nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
+        nodes[..2].iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 1_000)).collect();
     let all: Vec<_> = components.iter().collect();
     wait_until(TIMEOUT, "each key has one owner", || each_held_once(&all, &keys)).await;
-    let (rogue, victim) = (
-        identify(nodes[2].addr, CLUSTER, Some(SECRET)).await,
-        identify(nodes[0].addr, CLUSTER, Some(SECRET)).await,
-    );
+    let (rogue, victim) =
+        (displace_rogue(&nodes).await, identify(nodes[0].addr, CLUSTER, Some(SECRET)).await);
     let mut stream = connect_as(rogue.clone(), nodes[0].addr, CLUSTER, Some(SECRET)).await;
+    stream.discard_incoming();
     let fake_record = |name: String| NodeRecord { state: 0, phase: 2, ..fake_node(&name) };
     for round in 0..80_u64 {
         let fake_names = (0..300).map(|index| format!("ghost-{round}-{index}"));

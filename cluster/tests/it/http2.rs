@@ -9,12 +9,12 @@ use std::{
 };
 
 use crate::harness::{
-    MockComponent, Node, bind, each_held_once, key, names, participants, stall_count, wait_until,
+    MockComponent, Node, TestCall, bind, each_held_once, key, names, participants, stall_count, wait_until,
     watch_for_stalls,
 };
 use bytes::{Bytes, BytesMut};
 use cluster::{
-    JoinEvent, RequestError, STREAM_PATH, State, Step,
+    JoinEvent, PeerError, STREAM_PATH, State, Step,
     resolve::{Dns, LookupError},
 };
 use http::{Method, Request, StatusCode};
@@ -260,12 +260,14 @@ async fn only_node_with_correct_key_is_admitted() {
         participants(&seed.cluster) == ["a", "d"] && participants(&node.cluster) == ["a", "d"]
     })
     .await;
-    node.cluster.on_request("sum", |body| async move { Ok(Bytes::from(body.len().to_string())) });
+    node.cluster
+        .calls()
+        .serve(&TestCall("sum"), |body| async move { Ok(Bytes::from(body.len().to_string())) });
     let big = Bytes::from(vec![7; 600_000]);
     wait_until(TIMEOUT, "the stream to d is open", || seed.metric("cluster_transport_streams") == Some(2.0))
         .await;
     assert_eq!(
-        seed.cluster.request("d", "sum", big).await,
+        seed.cluster.calls().ask(&TestCall("sum"), "d", &big).await,
         Ok(Bytes::from_static(b"600000")),
         "frames with MACs must be delivered"
     );
@@ -301,27 +303,30 @@ async fn non_cluster_port_fails_at_http_step() {
 #[tokio::test]
 async fn requests_between_nodes_return_responses_and_errors() {
     let nodes = start_together(&["a", "b"]).await;
-    nodes[1].cluster.on_request("targets", |body| async move { Ok(body) });
-    nodes[1].cluster.on_request("fails", |_| async { Err("not now".to_owned()) });
-    nodes[0].cluster.on_request("targets", |_| async { Ok(Bytes::from_static(b"own")) });
+    nodes[1].cluster.calls().serve(&TestCall("targets"), |body| async move { Ok(body) });
+    nodes[1].cluster.calls().serve(&TestCall("fails"), |_| async { Err("not now".into()) });
+    nodes[0].cluster.calls().serve(&TestCall("targets"), |_| async { Ok(Bytes::from_static(b"own")) });
     let requester = &nodes[0].cluster;
     wait_until(TIMEOUT, "streams are open", || nodes[0].metric("cluster_transport_streams") == Some(2.0))
         .await;
     let big = Bytes::from(vec![b'x'; 1_000_000]);
-    assert_eq!(requester.request("b", "targets", big.clone()).await, Ok(big));
-    assert_eq!(requester.request("a", "targets", Bytes::new()).await, Ok(Bytes::from_static(b"own")));
+    assert_eq!(requester.calls().ask(&TestCall("targets"), "b", &big).await, Ok(big));
     assert_eq!(
-        requester.request("b", "fails", Bytes::new()).await,
-        Err(RequestError::Failed("not now".into()))
+        requester.calls().ask(&TestCall("targets"), "a", &Bytes::new()).await,
+        Ok(Bytes::from_static(b"own"))
     );
     assert_eq!(
-        requester.request("z", "targets", Bytes::new()).await,
-        Err(RequestError::UnknownPeer("z".into()))
+        requester.calls().ask(&TestCall("fails"), "b", &Bytes::new()).await,
+        Err(PeerError::Rejected("not now".into()))
+    );
+    assert_eq!(
+        requester.calls().ask(&TestCall("targets"), "z", &Bytes::new()).await,
+        Err(PeerError::UnknownPeer("z".into()))
     );
     let huge = Bytes::from(vec![0; cluster::MAX_BODY_BYTES + 1]);
     assert_eq!(
-        requester.request("b", "targets", huge).await,
-        Err(RequestError::TooLarge(cluster::MAX_BODY_BYTES + 1))
+        requester.calls().ask(&TestCall("targets"), "b", &huge).await,
+        Err(PeerError::TooLarge(cluster::MAX_BODY_BYTES + 1))
     );
 }
 
@@ -405,9 +410,10 @@ async fn garbage_and_oversized_frames_are_rejected_and_counted() {
     assert!(
         nodes[0]
             .cluster
-            .request("b", "none", Bytes::new())
+            .calls()
+            .ask(&TestCall("none"), "b", &Bytes::new())
             .await
-            .is_err_and(|error| matches!(error, RequestError::Failed(_)))
+            .is_err_and(|error| matches!(error, PeerError::Rejected(_)))
     );
 }
 

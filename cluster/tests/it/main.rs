@@ -17,4 +17,5 @@ mod scale;
 mod slots;
 mod strangers;
 mod tls;
+mod unsupported;
 mod without_gossip;

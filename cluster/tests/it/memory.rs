@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use crate::harness::{
-    MemoryNode, MockComponent, clock, each_held_once, memory_addr as addr, names, participants, wait_until,
+    MemoryNode, MockComponent, TestCall, clock, each_held_once, memory_addr as addr, names, participants,
+    wait_until,
 };
 use cluster::slots::SlotNumber;
 use cluster::{Clock, JoinEvent, State, Step, memory::Network};
@@ -338,7 +339,8 @@ async fn broken_stream_is_reopened_without_a_loss() {
         tokio::time::sleep(Duration::from_millis(100)).await;
         assert!(all_see(&nodes, &["a", "b", "c"]));
     }
-    let response = || async { nodes[0].cluster.request("b", "none", bytes::Bytes::new()).await };
+    let response =
+        || async { nodes[0].cluster.calls().ask(&TestCall("none"), "b", &bytes::Bytes::new()).await };
     let error = response().await.unwrap_err();
     assert!(error.to_string().contains("no handler for requests of kind"), "the stream must work: {error}");
 }

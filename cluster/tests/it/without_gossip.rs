@@ -1,5 +1,4 @@
-//! Tests of clusters with gossip disabled, as in large clusters, and of the upgrade from the released
-//! protocol.
+//! Tests of clusters with gossip disabled, as in large clusters.
 
 use std::time::Duration;
 
@@ -22,13 +21,13 @@ impl Fixture {
     async fn with_size(size: u8, max_gossip_nodes: usize) -> Self {
         let mut this = Self { network: Network::new(), clock: clock(), max_gossip_nodes, nodes: Vec::new() };
         this.network.delay(Duration::from_millis(1));
-        this.start(1, &[], true);
-        (2..=size).for_each(|last| this.start(last, &[1], true));
+        this.start(1, &[]);
+        (2..=size).for_each(|last| this.start(last, &[1]));
         this.wait_converged(2).await;
         this
     }
 
-    fn start(&mut self, last: u8, peers: &[u8], duplex: bool) {
+    fn start(&mut self, last: u8, peers: &[u8]) {
         let peers: Vec<_> = peers.iter().copied().map(addr).collect();
         let node = MemoryNode::start_with(
             &self.network,
@@ -36,10 +35,7 @@ impl Fixture {
             &format!("n{last}"),
             addr(last),
             &peers,
-            |config| {
-                config.max_gossip_nodes = self.max_gossip_nodes;
-                config.duplex = duplex;
-            },
+            |config| config.max_gossip_nodes = self.max_gossip_nodes,
         );
         self.nodes.push(node);
     }
@@ -58,13 +54,13 @@ impl Fixture {
 #[tokio::test(start_paused = true)]
 async fn clusters_merge_grow_and_detect_losses() {
     let mut cluster = Fixture::with_size(3, 0).await;
-    cluster.start(4, &[], true);
-    cluster.start(5, &[4], true);
+    cluster.start(4, &[]);
+    cluster.start(5, &[4]);
     sleep(SECOND).await;
-    cluster.start(6, &[1, 4], true);
+    cluster.start(6, &[1, 4]);
     cluster.wait_converged(2).await;
-    cluster.start(7, &[2], true);
-    cluster.start(8, &[5], true);
+    cluster.start(7, &[2]);
+    cluster.start(8, &[5]);
     cluster.wait_converged(1).await;
     sleep(5 * SECOND).await;
     assert_eq!(
@@ -127,24 +123,14 @@ async fn partitioned_halves_keep_working_and_merge() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn gossip_runs_in_small_or_mixed_release_cluster() {
+async fn gossip_resumes_when_the_cluster_shrinks() {
     let mut cluster = Fixture::with_size(5, 4).await;
     sleep(20 * SECOND).await;
     assert_eq!(cluster.sum("gossip_running"), 0.0);
-    cluster.start(6, &[1], false);
-    cluster.wait_converged(1).await;
+
+    cluster.nodes.pop().unwrap().cluster.leave(SECOND).await;
     sleep(5 * SECOND).await;
-    assert_eq!((cluster.sum("gossip_running"), cluster.sum("connections")), (6.0, 5.0 * 4.0 + 5.0 * 4.0));
-    cluster.network.cut(addr(1), addr(6));
-    sleep(30 * SECOND).await;
-    cluster.network.heal(addr(1), addr(6));
-    for gossiping in [0.0, 4.0] {
-        sleep(5 * SECOND).await;
-        assert_eq!(cluster.sum("members_lost_total"), 0.0);
-        cluster.nodes.pop().unwrap().cluster.leave(SECOND).await;
-        sleep(5 * SECOND).await;
-        assert_eq!(cluster.sum("gossip_running"), gossiping);
-    }
+    assert_eq!((cluster.sum("gossip_running"), cluster.sum("members_lost_total")), (4.0, 0.0));
 }
 
 #[tokio::test(start_paused = true)]

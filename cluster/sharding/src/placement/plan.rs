@@ -40,10 +40,7 @@ pub fn plan(
 
     let mut loads = Loads::new(proposal, previous, reports, planner_state);
     loads.rebalance(planner_state);
-    // Keys moved to their zone would be moved away again if their new owner does not report zones.
-    if reports.iter().all(|report| report.includes_zones) {
-        zones::move_to_own_zones(&mut loads, proposal, planner_state);
-    }
+    zones::move_to_own_zones(&mut loads, proposal, planner_state);
 
     let measured = loads.items.iter().filter(|item| item.measured);
     planner_state.set_weights(measured.map(|item| (item.domain, ClaimKey(item.key), item.weight)));

@@ -39,9 +39,7 @@ pub struct Report {
     pub keys: Vec<WeightedKey>,
     /// The estimated weight of all other keys, or 0 if none is measured.
     pub rest: u64,
-    /// Whether the report includes key zones. Earlier releases omit them.
-    pub includes_zones: bool,
-    /// The highest load that fits into the node's memory, if that is known. Earlier releases omit it.
+    /// The highest load that fits into the node's memory, if that is known.
     pub capacity: Option<u64>,
 }
 
@@ -74,14 +72,7 @@ impl Report {
         }
 
         listed.append(&mut others);
-        Self {
-            version: table.version(),
-            nodes,
-            keys: listed,
-            rest: unlisted_weight,
-            includes_zones: true,
-            capacity: None,
-        }
+        Self { version: table.version(), nodes, keys: listed, rest: unlisted_weight, capacity: None }
     }
 
     /// Returns whether the report appears to omit unmeasured keys, so that the node's load is unknown. This
@@ -137,7 +128,7 @@ impl Report {
             domains,
             rest: self.rest,
             zones,
-            tells_zones: self.includes_zones,
+            tells_zones: true,
             capacity: self.capacity,
         }
         .encode_to_vec()
@@ -174,7 +165,6 @@ impl Report {
             nodes: wire.nodes,
             keys,
             rest: wire.rest,
-            includes_zones: wire.tells_zones,
             capacity: wire.capacity,
         })
     }
@@ -215,6 +205,7 @@ mod wire {
         pub(super) rest: u64,
         #[prost(string, repeated, tag = "6")]
         pub(super) zones: Vec<String>,
+        /// Always set. Without it, release 1.3.0 moves no key to its zone.
         #[prost(bool, tag = "7")]
         pub(super) tells_zones: bool,
         #[prost(uint64, optional, tag = "8")]
@@ -231,7 +222,7 @@ mod wire {
         pub(super) weights: Vec<u64>,
         #[prost(bool, repeated, tag = "4")]
         pub(super) settled: Vec<bool>,
-        /// One-based indices into the report's zones, or 0 for no zone. Earlier releases omit this.
+        /// One-based indices into the report's zones, or 0 for no zone.
         #[prost(uint32, repeated, tag = "5")]
         pub(super) zones: Vec<u32>,
     }
@@ -256,14 +247,8 @@ mod tests {
     fn report_round_trips() {
         let keys =
             vec![weighted_key("a", 1, Some(5)), weighted_key("a", 2, None), weighted_key("b", 1, Some(7))];
-        let report = Report {
-            version: Version { epoch: 3, digest: 4 },
-            nodes: 9,
-            keys,
-            rest: 11,
-            includes_zones: true,
-            capacity: Some(12),
-        };
+        let report =
+            Report { version: Version { epoch: 3, digest: 4 }, nodes: 9, keys, rest: 11, capacity: Some(12) };
         assert_eq!(Report::decode(&report.encode()), Some(report));
         assert_eq!(Report::decode(b"\x07"), None);
     }

@@ -24,7 +24,7 @@ impl PartitionPolicy {
         }
     }
 
-    /// Returns the wire value. Releases without policies omit the field, which decodes as 0.
+    /// Returns the wire value.
     pub fn number(self) -> u32 {
         self as u32
     }

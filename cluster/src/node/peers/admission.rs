@@ -43,31 +43,29 @@ impl Admission {
         cx: &mut Context,
         hello: PeerHello,
         decision_tx: AdmissionSender,
-        has_capacity: bool,
         quorum: &QuorumGuard,
     ) {
         let me = &cx.me().identity;
         let peer = &hello.peer.identity;
 
-        let decision =
-            match cx.members.liveness(peer) {
-                // The dialler only needs this node's identity.
-                _ if hello.intent == Intent::Check || peer == me => Ok(cx.record.to_message()),
-                _ if peer.name == me.name => {
-                    // A node that has not joined yet never takes over a name, even with a higher generation.
-                    let generation = if cx.has_joined() { me.generation } else { 0 };
-                    Err(Reject { generation, ..conflict(cx, me, "live process") })
-                }
-                Some(Liveness::Alive | Liveness::Lost) => Ok(admit(cx, hello, quorum)),
-                // A process that has left must return with a higher generation.
-                Some(Liveness::Left) => {
-                    Err(outdated_generation(peer, "this process has already left the cluster"))
-                }
-                None if has_capacity => return self.check(cx, hello, decision_tx),
-                None if cx.members.is_full() => Err(RejectReason::Full.reject("the member table is full")),
-                None => Err(RejectReason::Full
-                    .reject("the gossip digest has no capacity for a node name of this length")),
-            };
+        let decision = match cx.members.liveness(peer) {
+            // The dialler only needs this node's identity.
+            _ if hello.intent == Intent::Check || peer == me => Ok(cx.record.to_message()),
+            _ if peer.name == me.name => {
+                // A node that has not joined yet never takes over a name, even with a higher generation.
+                let generation = if cx.has_joined() { me.generation } else { 0 };
+                Err(Reject { generation, ..conflict(cx, me, "live process") })
+            }
+            Some(Liveness::Alive | Liveness::Lost) => Ok(admit(cx, hello, quorum)),
+            // A process that has left must return with a higher generation.
+            Some(Liveness::Left) => {
+                Err(outdated_generation(peer, "this process has already left the cluster"))
+            }
+            None if cx.members.is_full() && cx.members.get(&peer.name).is_none() => {
+                Err(RejectReason::Full.reject("the member table is full"))
+            }
+            None => return self.check(cx, hello, decision_tx),
+        };
 
         // The handshake may have timed out and dropped its receiver.
         drop(decision_tx.send(decision));
@@ -214,7 +212,7 @@ mod tests {
         };
         let (sender, mut decision) = oneshot::channel();
         let mut admission = Admission::default();
-        admission.on_hello(cx, hello, sender, true, &quorum);
+        admission.on_hello(cx, hello, sender, &quorum);
         if let Some(Action::Check { check_id, .. }) = cx.actions().pop() {
             admission.on_check_result(cx, CheckResult { check_id, newcomer, same_name_peer }, &quorum);
         }

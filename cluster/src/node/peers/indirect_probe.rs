@@ -17,8 +17,7 @@ use crate::{
     ownership::Name,
     transport::{
         frame::FrameKind,
-        handshake::PeerHello,
-        wire::{Heard, Mode, Node, Nodes, Probe, Process},
+        wire::{Heard, Node, Nodes, Probe, Process},
     },
 };
 
@@ -40,8 +39,6 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 /// Selects between gossip and indirect probes, and runs the probes.
 pub(super) struct IndirectProber {
     gossip_enabled: bool,
-    /// Whether a member runs an earlier release that does not support probes.
-    needs_gossip: bool,
     /// The digest size of the processes known to gossip.
     digest_bytes: usize,
     next_comparison: Instant,
@@ -55,26 +52,16 @@ impl IndirectProber {
         cx.push_action(Action::Gossip(gossip_enabled));
         Self {
             gossip_enabled,
-            needs_gossip: false,
             digest_bytes: 0,
             next_comparison: cx.now + COMPARE_INTERVAL,
             last_witness: None,
         }
     }
 
-    /// Returns whether the table has capacity for a peer's name, and gossip's digest too if a node needs
-    /// gossip.
-    pub(super) fn has_capacity(&self, cx: &Context, hello: &PeerHello) -> bool {
-        let name = &hello.peer.identity.name;
-        let needs_gossip = self.needs_gossip || hello.mode == Mode::Simplex;
-        cx.members.get(name).is_some()
-            || (!cx.members.is_full() && (!needs_gossip || self.digest_has_capacity(cx, name)))
-    }
-
-    /// Returns whether the digest has capacity for `name`, counting both the processes that gossip knows and
-    /// those that it will learn.
-    fn digest_has_capacity(&self, cx: &Context, name: &str) -> bool {
-        gossip::has_capacity(self.digest_bytes.max(gossip::digest_bytes(cx.members.remembered_names())), name)
+    /// Returns whether the digest has capacity for the processes that gossip knows and for those that it will
+    /// learn.
+    fn digest_has_capacity(&self, cx: &Context) -> bool {
+        gossip::has_capacity(self.digest_bytes.max(gossip::digest_bytes(cx.members.remembered_names())))
     }
 
     pub(super) fn on_gossip(&mut self, cx: &mut Context, gossiped: Vec<GossipedNode>) {
@@ -91,7 +78,6 @@ impl IndirectProber {
     }
 
     pub(super) fn each_second(&mut self, cx: &mut Context, connections: &Connections) {
-        self.needs_gossip = connections.has_simplex();
         self.switch_gossip(cx);
 
         self.probe_silent_peers(cx, connections);
@@ -111,7 +97,7 @@ impl IndirectProber {
         let mut targets = witnesses(cx, connections, count);
         if let Some(name) = &self.last_witness
             && !targets.contains(name)
-            && connections.duplex().any(|peer| peer.name == *name)
+            && connections.connected().any(|peer| peer.name == *name)
         {
             targets.push(name.clone());
         }
@@ -161,7 +147,7 @@ impl IndirectProber {
 
         // A lower limit for enabling keeps a cluster near the limit from switching back and forth.
         let limit = if self.gossip_enabled { limit } else { limit - limit / 10 };
-        let gossip_enabled = self.needs_gossip || (nodes <= limit && self.digest_has_capacity(cx, ""));
+        let gossip_enabled = nodes <= limit && self.digest_has_capacity(cx);
 
         if !gossip_enabled {
             self.digest_bytes = 0;
@@ -181,7 +167,7 @@ impl IndirectProber {
 
 /// Returns up to `count` random peers that this node has recently heard from directly.
 fn witnesses(cx: &Context, connections: &Connections, count: usize) -> Vec<Name> {
-    let heard = connections.duplex().filter(|peer| was_heard_recently(cx, peer));
+    let heard = connections.connected().filter(|peer| was_heard_recently(cx, peer));
     let chosen = heard.sample(&mut rand::rng(), count);
     chosen.into_iter().map(|peer| peer.name.clone()).collect()
 }
@@ -212,7 +198,7 @@ mod tests {
     use prost::Message;
 
     use super::*;
-    use crate::{membership::Record, transport::wire::Intent};
+    use crate::membership::Record;
 
     fn identity(name: &str) -> Identity {
         Record::named(name).identity
@@ -230,7 +216,7 @@ mod tests {
         let mut connections = Connections::default();
         cx.advance(4_000);
         for (name, stream) in ["v", "w", "x", "y"].into_iter().zip(1..) {
-            connections.accepted(cx, &Record::named(name), Some(stream));
+            connections.accepted(cx, &Record::named(name), stream);
         }
         IndirectProber::new(cx).each_second(cx, &connections);
         let probes: Vec<Probe> = sent(cx);
@@ -266,16 +252,11 @@ mod tests {
     }
 
     #[test]
-    fn full_digest_disables_gossip_and_rejects_only_simplex_peers() {
+    fn full_digest_disables_gossip() {
         let cx = &mut Context::with_peers(&[]);
         let mut prober = IndirectProber::new(cx);
         (0..1_000).for_each(|index| cx.merge_relayed(Record::named(&format!("collector-{index}"))));
         prober.each_second(cx, &Connections::default());
         assert!(matches!(cx.actions()[..], [Action::Gossip(true), Action::Gossip(false)]));
-        let hello =
-            |mode| PeerHello { peer: Record::named("new"), intent: Intent::Join, members_hash: 0, mode };
-        assert!(
-            prober.has_capacity(cx, &hello(Mode::Duplex)) && !prober.has_capacity(cx, &hello(Mode::Simplex))
-        );
     }
 }

@@ -63,16 +63,15 @@ impl Peers {
                     self.connections.call_back(cx, &hello.peer.identity);
                 }
 
-                let has_capacity = self.prober.has_capacity(cx, &hello);
-                self.admission.on_hello(cx, hello, decision_tx, has_capacity, quorum);
+                self.admission.on_hello(cx, hello, decision_tx, quorum);
             }
             PeerEvent::Dialed { addr, stream, peer, nodes, mode } => {
                 if self.connections.on_dialed(cx, addr, stream, &peer, &nodes, mode) {
                     send_initial_nodes(cx, peer.identity, &nodes);
                 }
             }
-            PeerEvent::Accepted { peer, duplex } => {
-                if self.connections.accepted(cx, &peer, duplex) {
+            PeerEvent::Accepted { peer, stream } => {
+                if self.connections.accepted(cx, &peer, stream) {
                     send_initial_nodes(cx, peer.identity, &Nodes::default());
                 }
             }

@@ -80,7 +80,7 @@ pub(crate) enum FrameKind {
     Ping = 10,
     /// The response to a ping.
     Pong = 11,
-    /// An indirect probe ([`super::wire::Probe`]). Sent on duplex streams only.
+    /// An indirect probe ([`super::wire::Probe`]).
     Probe = 12,
     /// A report for the `majority` policy (`quorum_report`). Sent only to nodes with that policy.
     QuorumReport = 20,

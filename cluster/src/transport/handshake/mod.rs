@@ -38,7 +38,7 @@ pub(crate) struct Session {
     pub(crate) nodes: Nodes,
     /// The purpose of the stream.
     pub(crate) intent: Intent,
-    /// Which sides send on the stream, if it is persistent.
+    /// Whether the stream stays open, if its intent is a link.
     pub(crate) mode: Mode,
 }
 
@@ -97,35 +97,17 @@ async fn open_steps(
     writer.send(FrameKind::Hello, hello.clone()).await?;
 
     let challenge = expect_frame(&mut reader, FrameKind::Challenge).await?;
-    let Challenge { compression, textual_key, mode, .. } = check_challenge(&challenge, local, key.is_some())?;
-    let mode = Mode::try_from(mode).map_err(|_| protocol_error("challenge"))?;
+    let (compression, mode) = check_challenge(&challenge, local, key.is_some())?;
 
     let transcript = auth::transcript(&hello, &challenge);
-
-    // A node of an earlier release may use the raw bytes of the key file instead of its decoded text.
-    let (presented, is_raw_form) = match key.as_deref() {
-        Some(key) if !textual_key => {
-            let (presented, is_raw_form) = key.legacy_key();
-            (Some(presented), is_raw_form)
-        }
-        key => (key, false),
-    };
-    let tag = presented.map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
+    let tag = key.as_ref().map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
     writer.send(FrameKind::Proof, Proof { tag }.encode_to_vec()).await?;
 
-    let accept = expect_frame(&mut reader, FrameKind::Accept).await.inspect_err(|error| {
-        let is_key_rejection = matches!(error, DialError::Rejected { reason: RejectReason::Key, .. });
-        if is_key_rejection
-            && !textual_key
-            && let Some(key) = &key
-        {
-            key.record_legacy_rejection(is_raw_form);
-        }
-    })?;
-    let nodes = check_accept(&accept, presented, &transcript)?;
+    let accept = expect_frame(&mut reader, FrameKind::Accept).await?;
+    let nodes = check_accept(&accept, key.as_deref(), &transcript)?;
     let peer = nodes.sender.as_ref().and_then(Node::record).ok_or_else(|| protocol_error("peer record"))?;
 
-    let (outgoing, incoming) = frame_macs(presented, &transcript);
+    let (outgoing, incoming) = frame_macs(key.as_deref(), &transcript);
     establish(&mut reader, &mut writer, (incoming, outgoing), compression);
     Ok(Session { reader, writer, peer, nodes, intent, mode })
 }
@@ -141,11 +123,12 @@ fn hello(local: &LocalNode, addr: SocketAddr, intent: Intent, keyed: bool) -> He
         intent: intent.to_wire(),
         members_hash: local.members().hash,
         compression: COMPRESSION,
-        dialled: if local.duplex { addr.to_string() } else { String::new() },
+        dialled: addr.to_string(),
     }
 }
 
-fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Challenge, DialError> {
+/// Returns the negotiated compression methods and the mode.
+fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<(u32, Mode), DialError> {
     let challenge = Challenge::decode(payload).map_err(|_| protocol_error("challenge"))?;
 
     if !local.protocols.contains(challenge.protocol.max(1)) {
@@ -163,8 +146,15 @@ fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Cha
     if challenge.nonce.len() != NONCE_BYTES {
         return Err(protocol_error("challenge nonce"));
     }
+    if challenge.mode == 0 {
+        return Err(rejected(
+            RejectReason::Version,
+            "the peer needs one stream per direction, which this node no longer supports",
+        ));
+    }
 
-    Ok(challenge)
+    let mode = Mode::try_from(challenge.mode).map_err(|_| protocol_error("challenge"))?;
+    Ok((challenge.compression, mode))
 }
 
 /// Applies the negotiated MACs and compression to all further frames.
@@ -306,6 +296,11 @@ fn check_hello(
         return Err(RejectReason::Protocol.reject("the hello message has no valid name and address"));
     };
 
+    if hello.dialled.is_empty() {
+        return Err(RejectReason::Version
+            .reject("the node needs one stream per direction, which this peer no longer supports"));
+    }
+
     let compression = hello.compression;
     let (intent, mode) = negotiate_mode(local, &peer, intent, &hello.dialled);
     let hello = PeerHello { peer, intent, members_hash: hello.members_hash, mode };
@@ -316,9 +311,7 @@ fn check_hello(
 /// never two.
 fn negotiate_mode(local: &LocalNode, opener: &Record, intent: Intent, dialed: &str) -> (Intent, Mode) {
     let me = local.identity();
-    if !local.duplex || dialed.is_empty() {
-        (intent, Mode::Simplex)
-    } else if intent == Intent::Link && dialed.parse() != Ok(me.addr) {
+    if intent == Intent::Link && dialed.parse() != Ok(me.addr) {
         // The opener dialled another node whose address now leads here, so it only learns this node's
         // identity.
         (Intent::Join, Mode::CallBack)

@@ -118,7 +118,7 @@ async fn accepter_without_key_fails_proof() {
                     compression: COMPRESSION,
                     protocol: 1,
                     textual_key: true,
-                    mode: 0,
+                    mode: Mode::Duplex.into(),
                 }
                 .encode_to_vec(),
             )
@@ -135,49 +135,23 @@ async fn accepter_without_key_fails_proof() {
     assert!(matches!(opened.err(), Some(DialError::Rejected { reason: RejectReason::Key, .. })));
 }
 
-/// Responds, up to the proof, like a release that uses the raw bytes of the key file.
-async fn accept_as_legacy_release(pipe: Pipe, key: &Key) -> Result<(), Reject> {
-    let mut reader = FrameReader::new(pipe.incoming, MAX_UNAUTHENTICATED_FRAME);
-    let mut writer = FrameWriter::new(pipe.outgoing);
-    let hello = reader.next().await.unwrap().unwrap().payload;
-    let challenge =
-        Challenge { nonce: nonce(), keyed: true, compression: 0, protocol: 1, textual_key: false, mode: 0 }
-            .encode_to_vec();
-    writer.send(FrameKind::Challenge, challenge.clone()).await.unwrap();
-    let proof = reader.next().await.unwrap().unwrap().payload;
-    let transcript = auth::transcript(&hello, &challenge);
-    let result = check_proof(&proof, Some(key), &transcript).map(drop);
-    match &result {
-        Err(reject) => writer.send(FrameKind::Reject, reject.encode_to_vec()).await.unwrap(),
-        Ok(()) => {
-            let body =
-                Nodes { sender: Some(Node::from(&local("b", "blue", None).record())), ..Nodes::default() }
-                    .encode_to_vec();
-            let tag = key.accepter_proof(&transcript, &body).to_vec();
-            writer.send(FrameKind::Accept, Accept { body, tag }.encode_to_vec()).await.unwrap();
-        }
-    }
-    result
+#[tokio::test(start_paused = true)]
+async fn accepter_with_simplex_streams_and_raw_key_is_rejected_with_the_upgrade_step() {
+    let ours = local("a", "blue", Some(KEY));
+    let (dialed, accepted) = pipes();
+    let mut writer = FrameWriter::new(accepted.outgoing);
+    let challenge = Challenge { nonce: nonce(), keyed: true, ..Challenge::default() };
+    writer.send(FrameKind::Challenge, challenge.encode_to_vec()).await.unwrap();
+
+    let error = open(dialed, &ours, Record::named("b").identity.addr, Intent::Join).await.err().unwrap();
+    assert!(matches!(error, DialError::Rejected { reason: RejectReason::Version, .. }), "{error}");
+    assert!(error.remedy().contains("upgraded to 1.3.0 first"), "{}", error.remedy());
 }
 
-#[tokio::test(start_paused = true)]
-async fn key_file_with_bom_connects_to_earlier_releases() {
-    let with_bom = format!("\u{feff}{KEY}");
-    for theirs in [&with_bom, KEY] {
-        // An earlier release has only the raw-bytes form of the key.
-        let theirs = Key::new(theirs.as_bytes()).unwrap().legacy_key().0.clone();
-        let ours = local("a", "blue", Some(&with_bom));
-        let mut opened = Vec::new();
-        for _ in 0..3 {
-            let (dialed, accepted) = pipes();
-            let (session, _) = tokio::join!(
-                open(dialed, &ours, Record::named("b").identity.addr, Intent::Join),
-                accept_as_legacy_release(accepted, &theirs)
-            );
-            opened.push(session.is_ok());
-        }
-        assert_eq!(opened[1..], [true, true], "the second attempt must succeed");
-    }
+#[test]
+fn challenge_has_the_fields_that_the_previous_release_needs() {
+    let challenge = Challenge { textual_key: true, mode: Mode::Duplex.into(), ..Challenge::default() };
+    assert_eq!(challenge.encode_to_vec(), [5 << 3, 1, 6 << 3, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -255,11 +229,13 @@ async fn negotiated_compression(offered: u32) -> u32 {
             nonce: nonce(),
             intent: 1,
             compression: offered,
+            dialled: b.identity().addr.to_string(),
             ..Hello::default()
         };
         writer.send(FrameKind::Hello, hello.encode_to_vec()).await.unwrap();
         let mut reader = FrameReader::new(dialed.incoming, MAX_UNAUTHENTICATED_FRAME);
         let challenge = Challenge::decode(reader.next().await.unwrap().unwrap().payload).unwrap();
+        assert!(challenge.textual_key);
         writer.send(FrameKind::Proof, Proof::default().encode_to_vec()).await.unwrap();
         (challenge.compression, reader)
     };
@@ -322,15 +298,9 @@ async fn disjoint_protocol_ranges_are_reported() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn stream_mode_depends_on_opener_and_release() {
+async fn stream_mode_depends_on_opener() {
     let (a, b) = (local("a", "blue", None), local("b", "blue", None));
-    let earlier = LocalNode { duplex: false, ..local("c", "blue", None) };
-    for (opener, accepter, mode) in [
-        (&b, &a, Mode::Duplex),
-        (&a, &b, Mode::CallBack),
-        (&earlier, &a, Mode::Simplex),
-        (&a, &earlier, Mode::Simplex),
-    ] {
+    for (opener, accepter, mode) in [(&b, &a, Mode::Duplex), (&a, &b, Mode::CallBack)] {
         let (opened, accepted) = handshake(opener, accepter).await;
         assert_eq!((opened.unwrap().mode, accepted.ok().unwrap().mode), (mode, mode));
     }

@@ -16,8 +16,8 @@ use std::{
 use bytes::Bytes;
 use certificates::Certificates;
 use cluster::{
-    Channel, ClaimEvent, Claims, Clock, Cluster, Config, Key, Lease, Peer, State, StopCause, memory::Network,
-    ownership::KeySpec, resolve::Dns, slots::SlotNumber,
+    Channel, ClaimEvent, Claims, Clock, Cluster, Config, Key, Lease, Peer, PeerCall, State, StopCause,
+    memory::Network, ownership::KeySpec, resolve::Dns, slots::SlotNumber,
 };
 use hyper_util::{
     rt::{TokioExecutor, TokioIo},
@@ -33,6 +33,19 @@ use tokio::{
     time::Instant,
 };
 use tokio_rustls::TlsAcceptor;
+
+/// A call of opaque bodies. Its scope selects the handler.
+pub struct TestCall(pub &'static str);
+
+impl PeerCall for TestCall {
+    const KIND: &str = "test";
+    type Request = Bytes;
+    type Response = Bytes;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.0.to_owned())
+    }
+}
 
 /// A node behind a listener on loopback.
 pub struct Node {

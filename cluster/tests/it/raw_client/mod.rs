@@ -73,7 +73,7 @@ pub struct Hello {
     pub keyed: bool,
     #[prost(uint32, tag = "6")]
     pub intent: u32,
-    /// Setting this offers a duplex stream.
+    /// The dialled address. A link stays open only if this is the address of the node.
     #[prost(string, tag = "10")]
     pub dialled: String,
 }
@@ -150,14 +150,14 @@ pub fn hello(cluster: &str, sender: NodeRecord, intent: Intent, keyed: bool) -> 
         nonce: vec![7; 32],
         keyed,
         intent: intent as u32,
-        dialled: String::new(),
+        dialled: "127.0.0.1:9".to_owned(),
     }
 }
 
 /// An open stream.
 pub struct RawClient {
     pub sender: mpsc::Sender<Bytes>,
-    body: Incoming,
+    body: Option<Incoming>,
     buffer: BytesMut,
     mac_state: Option<(Hmac<Sha256>, u64)>,
     has_mac: bool,
@@ -188,7 +188,7 @@ impl RawClient {
         assert_eq!(response.status(), 200);
         Self {
             sender,
-            body: response.into_body(),
+            body: Some(response.into_body()),
             buffer: BytesMut::new(),
             mac_state: None,
             has_mac: false,
@@ -263,9 +263,15 @@ impl RawClient {
                     return Some((frame[0], frame.slice(2..)));
                 }
             }
-            let chunk = self.body.frame().await?.ok()?;
+            let chunk = self.body.as_mut()?.frame().await?.ok()?;
             self.buffer.extend_from_slice(&chunk.into_data().unwrap_or_default());
         }
+    }
+
+    /// Discards all further frames, so that the node does not close the stream for lack of a reader.
+    pub fn discard_incoming(&mut self) {
+        let mut body = self.body.take().unwrap();
+        tokio::spawn(async move { while let Some(Ok(_)) = body.frame().await {} });
     }
 
     /// Reads until the node ends the stream. Returns the number of frames.
@@ -285,7 +291,8 @@ pub async fn identify(addr: SocketAddr, cluster: &str, secret: Option<&str>) -> 
     client.handshake(&hello, secret).await.unwrap().sender.unwrap()
 }
 
-/// Opens a stream as `node`, which must already be a member.
+/// Opens a stream as `node`, which must be a member and younger than the node at `addr`. The stream
+/// replaces that of the real process, which would open a new one unless it is stopped.
 pub async fn connect_as(
     node: NodeRecord,
     addr: SocketAddr,
@@ -293,7 +300,8 @@ pub async fn connect_as(
     secret: Option<&str>,
 ) -> RawClient {
     let mut client = RawClient::dial(addr).await;
-    client.handshake(&hello(cluster, node, Intent::Link, secret.is_some()), secret).await.unwrap();
+    let hello = Hello { dialled: addr.to_string(), ..hello(cluster, node, Intent::Link, secret.is_some()) };
+    client.handshake(&hello, secret).await.unwrap();
     client
 }
 

@@ -96,16 +96,3 @@ fn full_table_still_moves_some_keys_to_their_zones() {
     cluster.converge();
     assert!(in_zone_fraction(&cluster) > 0.6, "{}", in_zone_fraction(&cluster));
 }
-
-#[test]
-fn zone_moves_wait_until_all_nodes_report_zones() {
-    let mut cluster = zoned(3, equal_weights(600), &[]);
-    cluster.converge();
-    cluster.key_zones = ZONES.map(Name::from).into();
-    let mut reports = cluster.reports(MAX_REPORTED_KEYS);
-    reports[1].includes_zones = false;
-    assert_eq!(
-        plan(&cluster.proposal(), &cluster.table, &reports, "", &mut cluster.planner_state).unwrap().moved,
-        0
-    );
-}

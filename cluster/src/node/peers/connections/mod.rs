@@ -81,13 +81,11 @@ struct PeerConnection {
     state: State,
     queue: DialQueue,
     failures: u32,
-    /// Whether the last handshake identified an earlier release.
-    simplex: bool,
 }
 
 impl PeerConnection {
     fn new(identity: Identity, now: Instant) -> Self {
-        Self { identity, state: State::Waiting(now), queue: DialQueue::Live, failures: 0, simplex: false }
+        Self { identity, state: State::Waiting(now), queue: DialQueue::Live, failures: 0 }
     }
 
     fn stream(&self) -> Option<StreamId> {
@@ -185,7 +183,7 @@ impl Connections {
             cx.members.record_connected(identity);
             dial_grace(cx).max(MAX_BACKOFF)
         } else {
-            self.route(cx, identity, stream, mode);
+            self.route(cx, identity, stream);
             return true;
         };
 
@@ -194,14 +192,12 @@ impl Connections {
         false
     }
 
-    /// Handles a stream that a peer opened. Returns whether this node also sends on it.
-    pub(super) fn accepted(&mut self, cx: &mut Context, peer: &Record, duplex: Option<StreamId>) -> bool {
+    /// Handles a stream that a peer opened. Returns whether the stream is now in use.
+    pub(super) fn accepted(&mut self, cx: &mut Context, peer: &Record, stream: StreamId) -> bool {
         let identity = &peer.identity;
         cx.members.merge_direct(peer.clone(), cx.now);
         if cx.members.liveness(identity) != Some(Liveness::Alive) {
-            if let Some(stream) = duplex {
-                cx.push_action(Action::Close(stream));
-            }
+            cx.push_action(Action::Close(stream));
             return false;
         }
 
@@ -209,14 +205,6 @@ impl Connections {
             .connections
             .entry(identity.addr)
             .or_insert_with(|| PeerConnection::new(identity.clone(), cx.now));
-        let Some(stream) = duplex else {
-            // A simplex peer waits for this node's stream, regardless of which is older.
-            if connection.stream().is_none() {
-                self.set_state(identity.addr, State::Waiting(cx.now));
-            }
-            return false;
-        };
-
         if connection.identity.name != identity.name {
             cx.members.record_disconnected(&connection.identity, Disconnect::ProcessGone, cx.now);
         }
@@ -225,7 +213,7 @@ impl Connections {
             cx.push_action(Action::Close(replaced));
         }
 
-        self.route(cx, identity, stream, Mode::Duplex);
+        self.route(cx, identity, stream);
         true
     }
 
@@ -290,17 +278,12 @@ impl Connections {
         self.open
     }
 
-    /// Peers with an open duplex stream.
-    pub(super) fn duplex(&self) -> impl Iterator<Item = &Identity> {
+    /// Peers with an open stream.
+    pub(super) fn connected(&self) -> impl Iterator<Item = &Identity> {
         self.connections
             .values()
-            .filter(|connection| connection.is_open() && !connection.simplex)
+            .filter(|connection| connection.is_open())
             .map(|connection| &connection.identity)
-    }
-
-    /// Returns whether a live member runs an earlier release.
-    pub(super) fn has_simplex(&self) -> bool {
-        self.connections.values().any(|connection| connection.simplex && connection.queue == DialQueue::Live)
     }
 
     /// Updates the connections from the members. If several share an address, the first is dialed and the
@@ -378,10 +361,9 @@ impl Connections {
         true
     }
 
-    fn route(&mut self, cx: &mut Context, peer: &Identity, stream: StreamId, mode: Mode) {
+    fn route(&mut self, cx: &mut Context, peer: &Identity, stream: StreamId) {
         let Some(connection) = self.connections.get_mut(&peer.addr) else { return };
         connection.identity = peer.clone();
-        connection.simplex = mode == Mode::Simplex;
         // Keep one failure, so that streams that break right after opening are not redialled in a tight loop.
         connection.failures = connection.failures.min(1);
 
@@ -418,7 +400,7 @@ fn should_keep(cx: &Context, connection: &PeerConnection, wanted: Option<&Identi
     match cx.members.liveness(&connection.identity) {
         Some(Liveness::Alive) => connection.is_open(),
         // A leave message overtakes longer ones, so wait until its sender closes the stream.
-        Some(Liveness::Left) => connection.is_open() && !connection.simplex && wanted.is_none(),
+        Some(Liveness::Left) => connection.is_open() && wanted.is_none(),
         Some(Liveness::Lost) | None => false,
     }
 }

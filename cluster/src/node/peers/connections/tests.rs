@@ -31,8 +31,8 @@ impl Fixture {
         self.connections.closed(&mut self.cx, addr, stream, error.into());
     }
 
-    fn accept(&mut self, name: &str, duplex: Option<StreamId>) -> bool {
-        self.connections.accepted(&mut self.cx, &Record::named(name), duplex)
+    fn accept(&mut self, name: &str, stream: StreamId) -> bool {
+        self.connections.accepted(&mut self.cx, &Record::named(name), stream)
     }
 }
 
@@ -46,22 +46,14 @@ fn younger_node_dials_and_older_requests_call_back() {
     assert_eq!(node.after(0), [(addr("a"), 1)]);
     assert_eq!(node.after(300), [(addr("z"), 2)]);
     assert!(!node.complete_dial((addr("z"), 2), &Record::named("z"), Mode::CallBack));
-    assert!(node.accept("z", Some(100)) && node.connections.is_connected(addr("z")));
+    assert!(node.accept("z", 100) && node.connections.is_connected(addr("z")));
     assert_eq!(node.after(5_000), []);
-}
-
-#[test]
-fn simplex_peer_is_dialed_back_immediately() {
-    let mut node = Fixture::with_peers(&["z"]);
-    assert!(node.after(0).is_empty() && !node.accept("z", None));
-    let dial = node.after(0)[0];
-    assert!(node.complete_dial(dial, &Record::named("z"), Mode::Simplex) && node.connections.has_simplex());
 }
 
 #[test]
 fn broken_stream_is_redialed_and_refusal_is_broadcast() {
     let mut node = Fixture::with_peers(&["z"]);
-    node.accept("z", Some(100));
+    node.accept("z", 100);
     node.fail((addr("z"), 100), FrameError::Closed);
     let dial = node.after(0)[0];
     node.fail(dial, ConnectError::ConnectionRefused);
@@ -75,9 +67,9 @@ fn broken_stream_is_redialed_and_refusal_is_broadcast() {
 #[test]
 fn new_stream_replaces_old_one() {
     let mut node = Fixture::with_peers(&["z"]);
-    node.accept("z", Some(100));
+    node.accept("z", 100);
     node.after(0);
-    node.accept("z", Some(101));
+    node.accept("z", 101);
     assert!(matches!(node.cx.actions()[..], [Action::Close(100), Action::Route { stream: 101, .. }]));
     node.fail((addr("z"), 100), FrameError::Closed);
     assert_eq!((node.connections.open(), node.after(5_000).len()), (1, 0));
@@ -119,7 +111,7 @@ fn duplicate_name_at_another_nodes_address_is_ignored() {
 #[test]
 fn departed_peer_is_read_to_end_and_not_redialed() {
     let mut node = Fixture::with_peers(&["z"]);
-    node.accept("z", Some(100));
+    node.accept("z", 100);
     node.cx.members.merge_direct(Record { left: true, counter: 2, ..Record::named("z") }, node.cx.now);
     node.after(0);
     assert_eq!(node.connections.open(), 1);
