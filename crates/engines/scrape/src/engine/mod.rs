@@ -257,6 +257,8 @@ impl Engine {
     /// staleness markers at their next slot, or after a minute if that is sooner. With
     /// [`Ownership::Assigned`], the markers wait for up to a minute, until [`Engine::retire`] confirms that
     /// no other node continues the targets.
+    ///
+    /// [`Ownership::Assigned`]: crate::Ownership::Assigned
     pub fn set_targets(&self, discovered: Vec<Labels>) -> SyncResult {
         self.set_target_list(discovered.into_iter().collect())
     }
@@ -338,6 +340,8 @@ impl Engine {
     ///
     /// A key that is not in the target set is kept with its state until [`Engine::disown`],
     /// [`Engine::retire`] or [`Engine::release`]. A target that joins an owned key starts at the next slot.
+    ///
+    /// [`Ownership::Assigned`]: crate::Ownership::Assigned
     pub fn own(&self, key: u64, first_slot: SlotNumber, state: Option<Bytes>) {
         self.shared.inbox.push_command(ClaimKey(key), Command::Own { first_slot, state });
     }
