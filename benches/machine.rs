@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use loadtest::port::PortReservation;
-use loadtest::process::Process;
+use process_kit::port::PortReservation;
+use process_kit::process::Process;
 use tokio::process::Command;
 
 const SCRAPES: u32 = 200;

@@ -100,6 +100,16 @@ const COMMAND_HINTS: &[(&[&str], &str)] = &[
     (&["gql", "otel"], "the supported Alloy commands are run, fmt and validate"),
 ];
 
+/// Subcommands and flags of the previous release, each after the commands that had it and with its replacement.
+const REMOVED: &[(&[&str], &str, &str)] = &[
+    (&["loadtest"], "chaos", "this test has moved to the source repository; run `cargo xtask chaos` there"),
+    (
+        &["loadtest"],
+        "endurance",
+        "this test has moved to the source repository; run `cargo xtask endurance` there",
+    ),
+];
+
 /// Replaces clap's suggestions in an error with hints. `command` must have been built.
 pub fn with_hints(mut error: Error, arguments: &[OsString], command: &Command) -> Error {
     let hints = match error.kind() {
@@ -107,6 +117,7 @@ pub fn with_hints(mut error: Error, arguments: &[OsString], command: &Command) -
         ErrorKind::InvalidSubcommand => unknown_command_hint(&error, arguments, command),
         _ => return error,
     };
+    let hints = replacement_hint(&error, active_command(arguments, command)).or(hints);
     for guess in [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand, ContextKind::Suggested] {
         error.remove(guess);
     }
@@ -136,6 +147,13 @@ fn text(error: &Error, kind: ContextKind) -> Option<&str> {
 
 fn find_hint(list: &[(&[&str], &str)], name: &str) -> Option<String> {
     list.iter().find(|(names, _)| names.contains(&name)).map(|(_, hint)| (*hint).to_owned())
+}
+
+fn replacement_hint(error: &Error, command: &Command) -> Option<String> {
+    let invalid = text(error, ContextKind::InvalidSubcommand).or(text(error, ContextKind::InvalidArg))?;
+    let removed =
+        REMOVED.iter().find(|(commands, name, _)| commands.contains(&command.get_name()) && *name == invalid);
+    removed.map(|(_, _, hint)| (*hint).to_owned())
 }
 
 fn unknown_argument_hint(error: &Error, arguments: &[OsString], command: &Command) -> Option<String> {
@@ -221,6 +239,30 @@ mod tests {
 
     fn error_text(line: &str) -> String {
         parse(line.split(' ').map(OsString::from).collect()).map(|_: Cli| ()).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn removed_name_is_rejected_with_its_replacement() {
+        for (line, replacement) in [
+            ("collector loadtest chaos --seed 7", "`cargo xtask chaos`"),
+            ("collector loadtest chaos --help", "`cargo xtask chaos`"),
+            ("collector loadtest endurance", "`cargo xtask endurance`"),
+            ("collector loadtest endurance --year", "`cargo xtask endurance`"),
+        ] {
+            let text = error_text(line);
+            assert!(text.starts_with("error: ") && text.contains(replacement), "{line}\n{text}");
+        }
+    }
+
+    #[test]
+    fn help_omits_removed_names() {
+        for (line, present, removed) in [
+            ("collector loadtest --help", "receiver", "chaos"),
+            ("collector loadtest --help", "receiver", "endurance"),
+        ] {
+            let help = error_text(line);
+            assert!(help.contains(present) && !help.contains(removed), "{line}\n{help}");
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use testkit::kubernetes::{ApiError, ApiServer};
 use testkit::server::{Server, build_response};
 

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use loadtest::aggregation::{AggregateCheck, Periods, RECEIVER};
 use loadtest::clock::now_ms;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Startup};
 use loadtest::targets::{TargetOptions, Targets};
+use rig::aggregation::{AggregateCheck, Periods, RECEIVER};
 
 use crate::support::deadlines::{expect_on_time, with_deadlines};
 use crate::support::{Prometheus, TIMEOUT, collector, sleep_secs, wait_until};

@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::{Value, json};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use loadtest::process::{Process, Signal};
+use process_kit::process::{Process, Signal};
 use serde_json::json;
 
 use crate::support::browser::Browser;

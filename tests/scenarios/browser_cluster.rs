@@ -6,8 +6,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use loadtest::process::{Process, Signal};
 use loadtest::targets::{TargetOptions, Targets};
+use process_kit::process::{Process, Signal};
 use serde_json::json;
 use testkit::server::{Server, build_response};
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::Value;
 use tokio::process::Command;
 

@@ -10,10 +10,10 @@ use std::time::Duration;
 
 use crate::support::{collector, free_port, get, wait_until};
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::{Process, Signal};
 use loadtest::receiver::Receiver;
 use loadtest::targets::{TargetOptions, Targets};
 use loadtest::verifier::{Totals, Verifier, VerifierOptions};
+use process_kit::process::{Process, Signal};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::process::Command;

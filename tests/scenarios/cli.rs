@@ -5,7 +5,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use crate::support::{TIMEOUT, collector, free_port, get, get_as, wait_until};
-use loadtest::process::Process;
+use process_kit::process::Process;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;

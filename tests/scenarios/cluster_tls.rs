@@ -7,7 +7,7 @@ use crate::support::certificates::{CertificateAuthority, flags};
 use crate::support::node::{assert_join_rejected, counter, ready, start_node};
 use crate::support::{TIMEOUT, collector, get, wait_until};
 use bytes::Bytes;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::process::Command;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::support::{TIMEOUT, debian_program, free_port, get, wait_until};
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::Value;
 use tokio::process::Command;
 

@@ -1,7 +1,7 @@
 //! The log of a real process states the cause and the amount of every loss on the way to a receiver.
 
 use bytes::Bytes;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use testkit::server::{Server, build_response};
 
 use crate::logs::{api_source_config, start};

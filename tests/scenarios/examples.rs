@@ -1,7 +1,7 @@
 //! Runs the examples of the reference pages as a user would.
 
 use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
-use loadtest::process::Process;
+use process_kit::process::Process;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use loadtest::process::{Process, Signal};
 use parking_lot::Mutex;
+use process_kit::process::{Process, Signal};
 use tempfile::TempDir;
 use testkit::server::{Server, build_response};
 

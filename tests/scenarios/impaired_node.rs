@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use futures_util::future::join_all;
-use loadtest::process::Signal;
 use parking_lot::Mutex;
+use process_kit::process::Signal;
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
 use testkit::server::{Server, build_response};

@@ -1,6 +1,6 @@
 //! Runs the collector against a mock API server, with only the permissions that `collector rbac` prints.
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::{Value, json};
 use testkit::kubernetes::ApiServer;
 use tokio::process::Command;

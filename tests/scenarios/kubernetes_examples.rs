@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::Value;
 use testkit::kubernetes::ApiServer;
 use tokio::process::Command;

@@ -8,8 +8,9 @@ use crate::support::deadlines::with_deadlines;
 use crate::support::scenario::{assert_passed, guarantee_results, loadtest, run_scenario};
 use crate::support::{collector, free_port, get, wait_until};
 use loadtest::engine::{self, EngineOptions};
-use loadtest::process::{Process, Signal};
 use loadtest::scenario;
+use process_kit::process::{Process, Signal};
+use rig::endurance::Checks;
 use serde_json::Value;
 use tokio::process::Command;
 
@@ -54,9 +55,9 @@ async fn endurance_checks_hold_through_an_outage_and_a_kill() {
     let steps = "for: 36s\nsteps:\n- {at: 2s, join: 1}\n- {at: 8s, receiver: {fault: down, for: 2s}}\n\
                  - {at: 16s, kill: 3}\n- {at: 23s, start_again: 3}\n";
     std::fs::write(&file, format!("{SMALL_CLUSTER}{steps}")).unwrap();
-    let mut short = scenario::read(&file).unwrap();
-    (short.aggregate, short.otlp_rate, short.memory_limit) = (true, 300, Some(1 << 30));
+    let short = scenario::read(&file).unwrap();
     let options = EngineOptions { plain: true, ..EngineOptions::new(collector()) };
+    let options = Checks { otlp_rate: 300, memory_limit: 1 << 30 }.start(options, &short).await.unwrap();
     // Other tests cover sample losses.
     let report = engine::run(options, short).await.unwrap().report.unwrap().to_json();
     for check in ["aggregates", "otlp", "memory"] {
@@ -69,7 +70,7 @@ async fn endurance_checks_hold_through_an_outage_and_a_kill() {
 #[cfg(target_os = "linux")]
 #[tokio::test(flavor = "multi_thread")]
 async fn year_of_events_fails_with_a_planted_leak_and_names_its_component() {
-    use loadtest::reference::year::{self, Events, YearOptions};
+    use rig::endurance::year::{self, Events, YearOptions};
 
     let options = YearOptions {
         binary: collector(),
@@ -109,12 +110,8 @@ async fn invalid_usage_exits_with_2_before_startup() {
         (vec!["size", "--config", file, "--nodes", "1", "--kubernetes-nodes", "1"], "cannot be used with"),
         (vec!["--mix", "50%:10"], "add up to 50.0%"),
         (vec!["--series", "5", "--mix", "100%:10"], "cannot be used with"),
-        (vec!["endurance", "--for", "1m"], "--for must be between 10m"),
-        (vec!["endurance", "--memory-limit", "1MiB"], "--memory-limit must be at least 64MiB"),
-        (vec!["endurance", "--otlp-rate", "100001"], "--otlp-rate"),
-        (vec!["endurance", "--year", "--for", "1m"], "--for must be between 2m"),
-        (vec!["endurance", "--year", "--targets", "5"], "cannot be used with"),
-        (vec!["endurance", "--plant-leak"], "--year"),
+        (vec!["chaos", "--seed", "1"], "run `cargo xtask chaos`"),
+        (vec!["endurance", "--year"], "run `cargo xtask endurance`"),
         (vec!["--upgrade-from", "/does/not/exist"], "no such file"),
         (vec!["--for", "5s"], "--for must be at least"),
         (vec!["--targets", "0"], "must be 1 to 1000000"),

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::{Process, Signal};
 use parking_lot::Mutex;
+use process_kit::process::{Process, Signal};
 use tempfile::TempDir;
 use testkit::server::{Server, build_response};
 use tokio::io::AsyncWriteExt as _;

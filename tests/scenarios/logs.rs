@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use tokio::process::Command;
 
 use crate::support::{TIMEOUT, collector, free_port, get, wait_until};

@@ -8,7 +8,7 @@ use std::process::Stdio;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::support::{collector, debian_program, prometheus_program, sleep_secs, wait_until};
-use loadtest::process::{Process, Signal};
+use process_kit::process::{Process, Signal};
 use serde_json::Value;
 use tokio::process::{Child, Command};
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::{Process, Signal};
+use process_kit::process::{Process, Signal};
 use serde_json::json;
 use testkit::kubernetes::ApiServer;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::path::Path;
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use prost::Message;
 use testkit::server::{Server, build_response};
 use tokio::process::Command;

@@ -2,9 +2,7 @@
 
 use std::sync::Arc;
 
-use loadtest::reference::{
-    Backend, Destination, Installation, InstallationOptions, Ledger, Manifest, Source,
-};
+use rig::reference::{Backend, Destination, Installation, InstallationOptions, Ledger, Manifest, Source};
 
 use crate::support::{TIMEOUT, collector};
 

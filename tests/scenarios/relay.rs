@@ -4,8 +4,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
-use loadtest::process::{Process, Signal};
 use parking_lot::Mutex;
+use process_kit::process::{Process, Signal};
 use testkit::server::{Server, build_response};
 
 use crate::rollouts::{counting_target, scrape_numbers, wait_until_ready};

@@ -4,7 +4,7 @@ use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use testkit::server::{Server, build_response};
 
 use crate::logs::start;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use loadtest::process::{Process, Signal};
+use process_kit::process::{Process, Signal};
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
 use testkit::server::{Server, build_response};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use testkit::server::{Server, build_response};
 
 use crate::rollouts::wait_until_ready;

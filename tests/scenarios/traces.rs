@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use loadtest::clock::now_ms;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::{Value, json};
 use testkit::server::{Server, build_response};
 

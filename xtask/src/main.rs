@@ -19,6 +19,7 @@ mod pictures;
 mod proto;
 mod reference;
 mod release;
+mod rig;
 mod run;
 mod scripts;
 mod summary;
@@ -48,6 +49,8 @@ cargo xtask COMMAND
   advisories    check the dependencies for security advisories; downloads the RustSec database
   docs          build the documentation site in target/book and check its links
   compat [ARGS] replay the differential suite, or record it with --alloy PATH; see `cargo xtask compat --help`
+  chaos [ARGS]  combine restarts, kills, outages and reloads at random; see `cargo xtask chaos --help`
+  endurance     run a cluster for hours, or through a year of events; see `cargo xtask endurance --help`
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   fuzz TARGET   fuzz the parsers of a target; see `cargo xtask fuzz --help`
   hosts [ARGS]  test the package and the images under systemd and Docker, and arm64; see `cargo xtask hosts --help`
@@ -88,6 +91,7 @@ fn main() -> Result<()> {
         "advisories" => dependencies::check_advisories(),
         "docs" => docs::build(),
         "compat" => compat::run(rest),
+        "chaos" | "endurance" => rig::run(command, rest),
         "e2e" => e2e::run(rest),
         "fuzz" => fuzz::run(rest),
         "hosts" => hosts::run(rest),

@@ -16,8 +16,9 @@ use self_telemetry::budget::MIN_LIMIT;
 pub use conversion::ConversionFlags;
 pub use syntax::go_duration;
 use unsupported::UnsupportedFlags;
+use values::byte_size;
+pub use values::go_bool;
 use values::heap_sample_interval;
-pub use values::{byte_size, go_bool};
 
 /// Flags of a running collector.
 #[derive(Args, Clone)]

@@ -1,8 +1,6 @@
 //! `collector loadtest`: runs a scenario on a local cluster and verifies every sample. It can also serve only
 //! the targets or only the verifying receiver, for an external cluster.
 
-mod chaos;
-mod endurance;
 mod record;
 mod size;
 
@@ -13,7 +11,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
+use loadtest::command::{Output, existing_binary, exit_code, runtime, usage_error};
 use loadtest::engine::EngineOptions;
 use loadtest::load::Load;
 use loadtest::logs::{self, LogTestOptions};
@@ -21,7 +20,7 @@ use loadtest::scenario::{self, Action, DEFAULT_LOAD, DEFAULT_NODES, Scenario};
 use loadtest::standalone::{self, StandaloneOptions};
 
 use super::flags::go_duration;
-use super::scenario::{engine_options, exit_code, run_scenario, runtime, usage_error};
+use super::scenario::{engine_options, run_scenario};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -31,7 +30,6 @@ Examples:
   collector loadtest size --config config.alloy --pods 5000   find out what to deploy for a fleet
   collector loadtest --alloy /usr/bin/alloy             the same with Grafana Alloy, side by side
   collector loadtest --scenario rolling-restart.yaml    run a scenario file; load flags override it
-  collector loadtest chaos --seed 1-10                  ten random schedules of overlapping failures
   collector loadtest targets --listen 0.0.0.0:9100      serve only the targets, for an external cluster
 
 Exit codes: 0 all guarantees held, 1 a guarantee was violated or the run failed, 2 invalid usage or scenario, 130 Ctrl-C.";
@@ -86,14 +84,6 @@ pub struct Options {
     plain: bool,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Output {
-    /// Human-readable table
-    Table,
-    /// Machine-readable JSON; progress goes to standard error
-    Json,
-}
-
 #[derive(Subcommand)]
 enum LoadtestCommand {
     /// Measure your configuration with a realistic or recorded fleet, and report what to deploy
@@ -127,10 +117,6 @@ enum LoadtestCommand {
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// Run an hours-long test of metrics, aggregation, logs and OTLP with every kind of cluster change
-    Endurance(endurance::Endurance),
-    /// Combine restarts, kills, outages and reloads at random, and verify every sample
-    Chaos(chaos::Chaos),
     /// Serve only the verifying receiver: remote write at /api/v1/write, the report at /report
     Receiver {
         /// Address to listen on
@@ -165,8 +151,6 @@ impl Loadtest {
                 runtime()?.block_on(standalone::targets(load.targets(DEFAULT_LOAD), listen, advertise))?;
                 Ok(ExitCode::SUCCESS)
             }
-            Some(LoadtestCommand::Endurance(endurance)) => endurance.execute(),
-            Some(LoadtestCommand::Chaos(chaos)) => chaos.execute(),
             Some(LoadtestCommand::Logs { lines, dir, alloy, output }) => run_logs(&lines, dir, alloy, output),
             Some(LoadtestCommand::Receiver { listen, interval, job, expect, for_, output }) => {
                 let options = StandaloneOptions {
@@ -267,13 +251,6 @@ fn parse_env_var(text: &str) -> Result<(String, String), String> {
 /// Makes a path absolute, because nodes run in their own working directories.
 fn absolute_path(text: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(text)
-}
-
-fn existing_binary(text: &str) -> Result<PathBuf, &'static str> {
-    absolute_path(text)
-        .ok()
-        .filter(|path| path.is_file())
-        .ok_or("no such file; pass the path of a collector binary")
 }
 
 /// Checks a path before a long run whose result it is to store.

@@ -7,18 +7,19 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{Args, value_parser};
+use loadtest::command::{Output, existing_binary, exit_code, runtime, usage_error};
 use loadtest::engine::EngineOptions;
 use loadtest::fleet::recording::Recording;
 use loadtest::fleet::{Fleet, FleetConfig, FleetServer, FleetSource, KubernetesSize};
 use loadtest::load::Share;
-use loadtest::process::interrupted;
 use loadtest::sizing::{self, Machine, SizingError, SizingOptions};
+use process_kit::process::interrupted;
 use sandbox::LoadTestSandbox;
 use syntax::Stability;
 
-use super::{Output, existing_binary, output_file, parse_env_var, write_file};
+use super::{output_file, parse_env_var, write_file};
 use crate::cli::flags::go_duration;
-use crate::cli::scenario::{engine_options, exit_code, runtime, usage_error};
+use crate::cli::scenario::engine_options;
 
 const PODS_PER_NODE: u32 = 30;
 const DEFAULT_PODS: u32 = 1000;

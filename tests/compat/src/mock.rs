@@ -36,7 +36,7 @@ impl Mock {
     }
 
     pub async fn serve(self: Arc<Self>, listener: TcpListener) {
-        loadtest::http::accept(listener, compare::transport::ACCEPT_LIMITS, move |mut stream| {
+        process_kit::http::accept(listener, compare::transport::ACCEPT_LIMITS, move |mut stream| {
             let mock = Arc::clone(&self);
             async move {
                 // An agent that is killed or sends an invalid request gets no response.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
 use compare::{Capture, Counts, Ignore, Precision, Record};
-use loadtest::process::{Process, ProcessError};
+use process_kit::process::{Process, ProcessError};
 use tokio::net::TcpListener;
 use tokio::process::Command;
 use tokio::task::JoinSet;

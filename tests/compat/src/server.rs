@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use loadtest::process::Process;
+use process_kit::process::Process;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::Command;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use loadtest::history::{History, Kill, Metric, Outcome, Settings, TimeRange, WrittenSample};
 use loadtest::loss_model::{CONSENT_MS, SILENT_DETECTION_MS};
 use loadtest::targets::Scrape;
 use model::stale::STALE_NAN_BITS;
+use rig::history::{History, Kill, Metric, Outcome, Settings, TimeRange, WrittenSample};
 
 use crate::records::Sample;
 use crate::verify::Expected;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use aggregate_verifier::{Periods, Samples, Setup, Verdict};
-use loadtest::history::ViolationKind;
 use loadtest::targets::Targets;
+use rig::history::ViolationKind;
 
 use crate::records::{Line, Records, SCRAPE_COUNTER, Sample};
 
@@ -82,7 +82,7 @@ impl Findings {
     fn check_series(&mut self, name: &str, samples: &[Sample], expected: &Expected, until: i64) {
         let history = crate::history::of_series(samples, expected, until);
 
-        for violation in loadtest::history::verify(&history).violations {
+        for violation in rig::history::verify(&history).violations {
             let (findings, summary) = match violation.kind {
                 ViolationKind::LostScrape | ViolationKind::MissedScrape => {
                     (&mut self.missing, "missing samples")

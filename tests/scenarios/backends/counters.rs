@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use loadtest::local_cluster::{ClusterOptions, LocalCluster};
-use loadtest::receiver::backends::{BackendMock, PROFILES, Store};
 use otlp::{Kind, Telemetry};
 use parking_lot::Mutex;
+use rig::backends::{BackendMock, PROFILES, Store};
 
 use super::DELIVERY_TIMEOUT;
 use super::extra_target::{ExtraTarget, INVALID_METRIC, VALID_METRICS};

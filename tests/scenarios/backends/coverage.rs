@@ -1,8 +1,8 @@
 //! Checks without processes that nothing on the page lacks a test.
 
-use loadtest::receiver::backends::PROFILES;
-use loadtest::reference::Protocol;
 use otlp::Kind;
+use rig::backends::PROFILES;
+use rig::reference::Protocol;
 
 use super::TESTED;
 use super::page::{Recipe, blocks};

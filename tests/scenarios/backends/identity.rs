@@ -6,7 +6,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use http::{Request, Response};
-use loadtest::receiver::backends::credentials::{ACCESS_TOKEN, AWS_KEY_ID, AWS_SESSION_TOKEN, SECRET};
+use rig::backends::credentials::{ACCESS_TOKEN, AWS_KEY_ID, AWS_SESSION_TOKEN, SECRET};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::server::{Server, build_response};

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use loadtest::local_cluster::metric_sum;
-use loadtest::receiver::backends::{BackendMock, Intake, PROFILES, Profile, Quota, RejectionCause, Store};
 use loadtest::receiver::{FaultDuration, InjectedFailure};
-use loadtest::reference::{Installation, Ledger, Manifest, Source};
 use parking_lot::Mutex;
+use rig::backends::{BackendMock, Intake, PROFILES, Profile, Quota, RejectionCause, Store};
+use rig::reference::{Installation, Ledger, Manifest, Source};
 
 use super::extra_target::{ExtraTarget, INVALID_METRIC, VALID_METRICS};
 use super::identity::Identity;

@@ -10,7 +10,7 @@ mod victoria_metrics;
 
 use std::time::Duration;
 
-use loadtest::reference::{Destination, FleetOptions, InstallationOptions};
+use rig::reference::{Destination, FleetOptions, InstallationOptions};
 
 use crate::support::collector;
 use identity::Identity;

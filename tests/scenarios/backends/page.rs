@@ -1,6 +1,6 @@
 //! Reads the code blocks of the page.
 
-use loadtest::reference::Destination;
+use rig::reference::Destination;
 
 /// A fenced code block, and the heading above it.
 pub struct Block {

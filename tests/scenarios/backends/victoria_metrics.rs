@@ -1,8 +1,8 @@
 //! Runs the recipe for VictoriaMetrics against the real server.
 
-use loadtest::reference::{Installation, Ledger, Manifest, Protocol, Report};
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
+use rig::reference::{Installation, Ledger, Manifest, Protocol, Report};
 use serde::Deserialize;
 
 use super::extra_target::ExtraTarget;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::TcpStream;

@@ -72,7 +72,8 @@ async fn small_limit_is_reported_at_startup_with_the_needed_amount() {
 
     let mut command = cgroup::limited_collector(None, 64 << 20);
     command.args(["--server.http.listen-addr=127.0.0.1:0", "config.alloy"]).current_dir(dir.path());
-    let process = loadtest::process::Process::spawn("collector", command, &dir.path().join("log")).unwrap();
+    let process =
+        process_kit::process::Process::spawn("collector", command, &dir.path().join("log")).unwrap();
 
     testkit::until("the limit is reported", || process.log_tail().contains("limit=64MiB needed=")).await;
 }

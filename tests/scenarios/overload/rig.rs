@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use loadtest::process::{Process, Signal};
 use loadtest::stats::ProcessStats;
+use process_kit::process::{Process, Signal};
 use testkit::server::{Server, build_response};
 use tokio::time::{Instant, sleep};
 

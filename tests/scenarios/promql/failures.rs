@@ -1,6 +1,6 @@
 //! The guide's pipeline in a cluster that loses its majority, and under a chaos schedule.
 
-use loadtest::chaos::{Impairment, Schedule, Workload, WorkloadRun};
+use ::rig::chaos::{Impairment, Schedule, Workload, WorkloadRun};
 use loadtest::clock::now_ms;
 use loadtest::relay::PartitionMode;
 
@@ -14,7 +14,7 @@ const RANGE_SECS: u64 = 14;
 /// Its partition of 10 s overlaps a permanent kill and joins. Two more kills, a restart and leaves follow.
 const DEFAULT_SEED: u64 = 4;
 
-/// Returns the schedule that `collector loadtest chaos` runs for the seed in `CHAOS_SEED`, if that is set.
+/// Returns the schedule that `cargo xtask chaos` runs for the seed in `CHAOS_SEED`, if that is set.
 fn chaos_schedule() -> Schedule {
     match std::env::var("CHAOS_SEED") {
         Ok(seed) => Schedule::new(seed.parse().expect("CHAOS_SEED must be a number"), None),

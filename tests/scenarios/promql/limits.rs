@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use loadtest::clock::now_ms;
-use loadtest::process::Signal;
 use parking_lot::Mutex;
+use process_kit::process::Signal;
 use testkit::server::{Server, build_response};
 
 use crate::logs::start;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use loadtest::clock::now_ms;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Startup};
-use loadtest::process::Process;
 use parking_lot::Mutex;
+use process_kit::process::Process;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use testkit::server::{Server, build_response};

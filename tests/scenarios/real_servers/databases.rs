@@ -2,7 +2,7 @@
 
 use std::process::Stdio;
 
-use loadtest::process::Signal;
+use process_kit::process::Signal;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::Command;

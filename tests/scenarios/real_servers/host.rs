@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use loadtest::process::Signal;
+use process_kit::process::Signal;
 use tokio::process::Command;
 
 use super::{TestEnv, assert_same, scrape};

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use loadtest::process::{Process, Signal};
+use process_kit::process::{Process, Signal};
 use tokio::process::Command;
 
 use crate::support::{TIMEOUT, collector, debian_file, free_port, get, wait_until};

@@ -2,7 +2,7 @@
 
 use std::io::Read as _;
 
-use loadtest::process::Signal;
+use process_kit::process::Signal;
 use serde_json::Value;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
 

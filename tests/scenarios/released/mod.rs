@@ -18,8 +18,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
-use loadtest::process::Process;
 use loadtest::receiver::{Receiver, Sink};
+use process_kit::process::Process;
 use serde_json::Value;
 use tokio::process::Command;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use testkit::server::{Server, build_response};
 use tokio::process::Command;
 

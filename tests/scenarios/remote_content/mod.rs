@@ -7,7 +7,7 @@ mod source;
 
 use std::collections::HashSet;
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use testkit::server::{Server, build_response};
 
 use crate::support::node::{ready, start_node_in_dir};

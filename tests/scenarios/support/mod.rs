@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use loadtest::local_cluster::Node;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde_json::Value;
 use tokio::process::Command;
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use loadtest::local_cluster::metric_sum;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use tokio::process::Command;
 
 use super::{collector, free_port, get, wait_until};

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use loadtest::alloy::Pipeline;
 use loadtest::clock::now_ms;
-use loadtest::process::{Process, Signal};
 use loadtest::receiver::Receiver;
 use loadtest::targets::{TargetOptions, Targets};
 use loadtest::verifier::{Report, Verifier, VerifierOptions, Window};
+use process_kit::process::{Process, Signal};
 use tempfile::TempDir;
 use tokio::process::Command;
 

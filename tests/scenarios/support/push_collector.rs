@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bytes::Bytes;
-use loadtest::process::{Process, Signal};
+use process_kit::process::{Process, Signal};
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
 use tokio::process::Command;

@@ -85,7 +85,7 @@ const AREAS: &[Area] = &[
     },
     Area {
         name: "loadtest",
-        packages: "loadtest sandbox",
+        packages: "loadtest process_kit rig sandbox",
         scenarios: "chaos loadtest loadtest_config retry_policy",
         root_tests: "",
     },

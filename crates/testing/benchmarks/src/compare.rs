@@ -4,11 +4,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use loadtest::port::PortReservation;
-use loadtest::process::{Process, ProcessError};
 use loadtest::receiver::{Receiver, ReceiverTotals, Sink};
 use loadtest::stats::ProcessStats;
 use loadtest::targets::{TargetOptions, TargetsError};
+use process_kit::port::PortReservation;
+use process_kit::process::{Process, ProcessError};
 use serde::Serialize;
 use tokio::process::Command;
 

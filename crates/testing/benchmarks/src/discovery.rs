@@ -7,11 +7,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
-use loadtest::http::{Client, LOOPBACK, Server};
 use loadtest::local_cluster::metric_sum;
-use loadtest::port::PortReservation;
-use loadtest::process::Process;
 use loadtest::stats::ProcessStats;
+use process_kit::http::{Client, LOOPBACK, Server};
+use process_kit::port::PortReservation;
+use process_kit::process::Process;
 use serde::Serialize;
 use tokio::process::Command;
 use tokio::time::sleep;

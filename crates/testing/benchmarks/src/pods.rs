@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::Incoming;
-use loadtest::http::{Handler, HttpResponse, text, with_content_type};
 use parking_lot::Mutex;
+use process_kit::http::{Handler, HttpResponse, text, with_content_type};
 use serde_json::{Map, Value, json};
 
 /// The number of teams. Each scrape job selects the pods of one team.

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use loadtest::process::interrupted;
+use process_kit::process::interrupted;
 
 /// Runs `work` until it finishes or a signal arrives. Prints any error, prefixed with `name`.
 pub async fn until_interrupted<E: std::fmt::Display>(

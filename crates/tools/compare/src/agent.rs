@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use loadtest::process::Process;
+use process_kit::process::Process;
 use tokio::net::TcpStream;
 use tokio::process::Command;
 

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use loadtest::process::Process;
+use process_kit::process::Process;
 use serde::Deserialize;
 
 /// An element of `/api/v0/web/components`, which has the same format in both agents.

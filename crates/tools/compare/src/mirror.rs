@@ -67,7 +67,7 @@ pub async fn http(listener: TcpListener, [first, second]: [SocketAddr; 2], times
 
 /// Copies each connection's bytes to both agents. Such protocols, like syslog, have no responses.
 pub async fn tcp(listener: TcpListener, agents: [SocketAddr; 2]) {
-    loadtest::http::accept(listener, transport::ACCEPT_LIMITS, move |client| async move {
+    process_kit::http::accept(listener, transport::ACCEPT_LIMITS, move |client| async move {
         // Dropping the client's connection reports the failure to it.
         let _ = copy(client, agents).await;
     })

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr, TcpListener as StdListener, UdpSocket as St
 use std::ops::Range;
 
 use anyhow::{Result, bail};
-use loadtest::port::PortReservation;
+use process_kit::port::PortReservation;
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use http::{Request, Response, StatusCode, Version};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use loadtest::http::{AcceptLimits, Buffered, accept, serve_stream};
-pub use loadtest::http::{MAX_BODY_BYTES, Trailers};
+use process_kit::http::{AcceptLimits, Buffered, accept, serve_stream};
+pub use process_kit::http::{MAX_BODY_BYTES, Trailers};
 use tokio::net::{TcpListener, TcpStream};
 
 /// The limits of each listener.

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// Performs steps that are sorted by their time from now. Awaiting a step begins it and yields the rest of
 /// its work. Steps begin one at a time and in order, while their work overlaps. The first error cancels all.
-pub(crate) async fn perform<Begin, Work, E>(steps: Vec<(Duration, Begin)>) -> Result<(), E>
+pub async fn perform<Begin, Work, E>(steps: Vec<(Duration, Begin)>) -> Result<(), E>
 where
     Begin: Future<Output = Result<Work, E>>,
     Work: Future<Output = Result<(), E>>,
@@ -37,7 +37,7 @@ where
 }
 
 /// Like [`perform`], for steps that need no preparation.
-pub(crate) async fn start_at<Work, E>(steps: Vec<(Duration, Work)>) -> Result<(), E>
+pub async fn start_at<Work, E>(steps: Vec<(Duration, Work)>) -> Result<(), E>
 where
     Work: Future<Output = Result<(), E>>,
 {

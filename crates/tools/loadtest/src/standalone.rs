@@ -5,13 +5,13 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use process_kit::http::{Client, FetchError};
+use process_kit::process::interrupted;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use crate::clock::{millis, now_ms};
-use crate::http::{Client, FetchError};
-use crate::process::interrupted;
 use crate::receiver::{ExtraRoutes, Receiver};
 use crate::report::short_rate;
 use crate::targets::{TargetOptions, Targets, TargetsError};

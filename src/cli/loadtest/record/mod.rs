@@ -9,13 +9,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Args;
+use loadtest::command::runtime;
 use loadtest::fleet::recording::{LabelSet, Recording};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::{output_file, write_file};
 use crate::cli::cluster::client::{ClientArgs, base_url};
-use crate::cli::scenario::runtime;
 use crate::cli::server::DEFAULT_SERVER;
 use groups::{ActiveTarget, Grouper};
 

@@ -9,7 +9,7 @@ use anyhow::Result;
 use clap::Args;
 use http::StatusCode;
 use loadtest::clock::parse_duration;
-use loadtest::reference::{Application, Backend, FleetOptions, Source, Workload};
+use rig::reference::{Application, Backend, FleetOptions, Source, Workload};
 
 use super::server::{Handler, serve};
 

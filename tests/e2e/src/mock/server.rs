@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, header};
-use loadtest::http::{Buffered, serve_stream};
+use process_kit::http::{Buffered, serve_stream};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 

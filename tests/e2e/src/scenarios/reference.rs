@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use anyhow::{Result, ensure};
-use loadtest::reference::{ARRIVALS_PATH, Destination, Manifest, Report, Role};
+use rig::reference::{ARRIVALS_PATH, Destination, Manifest, Report, Role};
 
 use super::lifecycle::count_retained_pods;
 use crate::installation::{Installation, Pod};

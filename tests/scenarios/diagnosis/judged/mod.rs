@@ -10,7 +10,7 @@ use std::time::Duration;
 use admin::diagnosis::{Diagnosis, Outcome, Step};
 use futures_util::future::join_all;
 use loadtest::local_cluster::Node;
-use loadtest::reference::{
+use rig::reference::{
     Backend, Destination, FaultPlan, FleetOptions, Installation, InstallationOptions, Ledger, Role, Source,
 };
 use serde_json::Value;

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
-use loadtest::reference::{EXPORTED_METRIC, Fault, PlannedPod, Role, SCRAPED_METRIC, Source};
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
+use rig::reference::{EXPORTED_METRIC, Fault, PlannedPod, Role, SCRAPED_METRIC, Source};
 
 use super::NODES;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use admin::diagnosis::{Outcome, Step};
-use loadtest::reference::{Fault, Ledger};
+use rig::reference::{Fault, Ledger};
 
 use super::questions::Question;
 

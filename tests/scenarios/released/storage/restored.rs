@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use loadtest::process::Process;
+use process_kit::process::Process;
 use tempfile::TempDir;
 use testkit::server::{Server, build_response};
 use tokio::process::Command;

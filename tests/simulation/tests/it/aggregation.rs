@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use loadtest::chaos::{NodeNumber, Schedule, Testbed as _};
 use loadtest::clock::millis;
+use rig::chaos::{NodeNumber, Schedule, Testbed as _};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::testbed::traffic::{CACHED, CONTAINER, FAILING, SERIES, STEADY};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use loadtest::chaos::{Driver, Event, Schedule, SeedReport, Step};
-use loadtest::history::{Allowance, History};
+use rig::chaos::{Driver, Event, Schedule, SeedReport, Step};
+use rig::history::{Allowance, History};
 
 use crate::testbed::{Options, SimulatedCluster};
 use crate::virtual_time;

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use loadtest::chaos::{NodeNumber, Schedule, Testbed as _};
+use rig::chaos::{NodeNumber, Schedule, Testbed as _};
 use tokio::time::sleep;
 
 use crate::testbed::traces::{self, TRACE_INTERVAL, expected_spans};

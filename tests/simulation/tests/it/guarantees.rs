@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use loadtest::chaos::{Change, Event};
-use loadtest::history::Allowance;
+use rig::chaos::{Change, Event};
+use rig::history::Allowance;
 
 use crate::case::{Case, INTERVALS, outage};
 use crate::testbed::{Crash, Options};

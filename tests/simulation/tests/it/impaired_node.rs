@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use loadtest::chaos::{Event, NodeNumber, Testbed as _};
+use rig::chaos::{Event, NodeNumber, Testbed as _};
 use tokio::time::sleep;
 
 use crate::case::{Case, INTERVALS};

@@ -1,7 +1,7 @@
 //! A node that crashes in an outage, and returns with its backlog before or after the others stop waiting.
 
-use loadtest::chaos::{Event, Impairment};
-use loadtest::history::Allowance;
+use rig::chaos::{Event, Impairment};
+use rig::history::Allowance;
 
 use crate::case::{Case, INTERVALS, outage};
 

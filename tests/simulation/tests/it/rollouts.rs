@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use loadtest::chaos::{Change, Event, Fault, NodeNumber, Schedule, Testbed as _};
+use rig::chaos::{Change, Event, Fault, NodeNumber, Schedule, Testbed as _};
 use tokio::time::sleep;
 
 use crate::case::{Case, INTERVALS, outage};

@@ -1,6 +1,6 @@
-//! The schedules of `collector loadtest chaos`, stretched to real scrape intervals and with pod churn.
+//! The schedules of `cargo xtask chaos`, stretched to real scrape intervals and with pod churn.
 
-use loadtest::chaos::{Event, Impairment, Schedule, Seeds, Step};
+use rig::chaos::{Event, Impairment, Schedule, Seeds, Step};
 
 use crate::case::{Case, INTERVALS};
 use crate::testbed::{Crash, Denial, Options};

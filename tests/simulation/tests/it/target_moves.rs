@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use loadtest::chaos::Event;
+use rig::chaos::Event;
 
 use crate::case::{Case, INTERVALS, Outcome, outage};
 

@@ -12,7 +12,7 @@ use benchmarks::{
 use clap::Parser;
 use loadtest::clock::parse_duration;
 use loadtest::load::{Load, LoadDefaults};
-use loadtest::process::interrupted;
+use process_kit::process::interrupted;
 
 /// The default load.
 const LOAD_DEFAULTS: LoadDefaults =

@@ -12,7 +12,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use http::{HeaderValue, Request, StatusCode};
 use hyper::body::Incoming;
 use loadtest::clock::now_ms;
-use loadtest::http::{
+use process_kit::http::{
     ACCEPT_LIMITS, Handler, HttpResponse, LOOPBACK, Server, accept, serve_stream, with_content_type,
 };
 use rustls::pki_types::PrivatePkcs8KeyDer;

@@ -8,8 +8,8 @@ use http::{HeaderValue, Request, StatusCode, header};
 use hyper::body::Incoming;
 use libdeflater::CompressionLvl;
 use loadtest::clock::now_ms;
-use loadtest::http::{Handler, HttpResponse, with_content_type};
 use loadtest::pages::{Kind, LineOrder, Page, Pod, ScrapeTime, gzip, mix};
+use process_kit::http::{Handler, HttpResponse, with_content_type};
 use serde_json::{Value, json};
 
 use super::Behavior;

@@ -145,7 +145,7 @@ impl TestEnvironment {
         for (position, node) in self.nodes(indices).iter().enumerate() {
             wait_between_nodes(position, apart).await;
             self.logs.iter().for_each(|logs| logs.before_kill());
-            self.aggregates.iter().for_each(|aggregates| aggregates.before_kill());
+            self.checks.iter().for_each(|check| check.before_kill());
             node.kill();
             self.timeline.record_event(format!("{} killed (SIGKILL)", node.name()));
         }

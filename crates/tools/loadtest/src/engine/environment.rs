@@ -7,22 +7,20 @@ use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use http::{Request, Response};
 use parking_lot::Mutex;
+use process_kit::http::{Buffered, LOOPBACK, Server};
+use process_kit::process::Stopped;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::aggregates::{self, AggregateFlow};
 use super::config::{BATCH_DEADLINE, Endpoints, Isolated, generate, isolate, refresh};
 use super::monitor::{ClusterMonitor, poll_all};
 use super::screen::Screen;
 use super::timeline::{Checkpoint, CheckpointKind, Timeline};
 use super::warm_up::WarmUp;
-use super::{EngineError, EngineOptions};
+use super::{Check, EngineError, EngineOptions};
 use crate::clock::{millis, now_ms};
-use crate::http::{Buffered, LOOPBACK, Server};
 use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, Startup, State};
 use crate::logs::flow::LogFlow;
-use crate::otlp::OtlpFlow;
-use crate::process::Stopped;
 use crate::receiver::Receiver;
 use crate::report::{Footprints, Report, RunData};
 use crate::scenario::{Action, Allowance, ConfigChange, DEFAULT_LOAD, Scenario};
@@ -49,8 +47,7 @@ pub(crate) struct TestEnvironment {
     pub(crate) receiver: Receiver,
     pub(crate) cluster: Arc<LocalCluster>,
     pub(crate) logs: Option<LogFlow>,
-    pub(crate) aggregates: Option<AggregateFlow>,
-    pub(crate) otlp: Option<OtlpFlow>,
+    pub(crate) checks: Vec<Arc<dyn Check>>,
     /// The resource usage of the nodes at the scenario's `steady_after`.
     baseline: Mutex<Footprints>,
     pub(crate) timeline: Timeline,
@@ -111,22 +108,13 @@ impl TestEnvironment {
             Some(load) => Some(LogFlow::new(load, scenario.length()).await?),
             None => None,
         };
-        let aggregates = if scenario.aggregate { AggregateFlow::start(&scenario).await? } else { None };
-        if scenario.aggregate && aggregates.is_none() {
-            screen.line(
-                "aggregation is skipped: it needs a permanent target and an interval from 500ms to 30s",
-            );
-        }
-        let otlp = if scenario.otlp_rate > 0 { Some(OtlpFlow::new(&scenario).await?) } else { None };
-        let blocks = [
-            logs.as_ref().map(LogFlow::configuration),
-            aggregates.as_ref().map(AggregateFlow::configuration),
-            otlp.as_ref().map(OtlpFlow::configuration),
-        ];
-        let blocks: String = blocks.into_iter().flatten().collect();
-        let extra_receivers: &[&str] = if aggregates.is_some() { &aggregates::RECEIVERS } else { &[] };
+        let checks = std::mem::take(&mut options.checks);
+        let log_blocks = logs.iter().map(LogFlow::configuration);
+        let blocks: String = log_blocks.chain(checks.iter().map(|check| check.configuration())).collect();
+        let extra_receivers: Vec<_> =
+            checks.iter().flat_map(|check| check.scrape_receivers()).copied().collect();
         let config =
-            config.unwrap_or_else(|| generate(&targets, &receiver, &scenario, extra_receivers)) + &blocks;
+            config.unwrap_or_else(|| generate(&targets, &receiver, &scenario, &extra_receivers)) + &blocks;
         for (step, change) in scenario.steps.iter().zip(&mut changes) {
             if matches!(step.action, Action::Configure(ConfigChange::Template(_), _)) {
                 change.push_str(&blocks);
@@ -167,8 +155,7 @@ impl TestEnvironment {
             receiver,
             cluster,
             logs,
-            aggregates,
-            otlp,
+            checks,
             baseline,
             timeline,
             config,
@@ -187,7 +174,7 @@ impl TestEnvironment {
         self.monitor.lock().begin();
         self.mark(CheckpointKind::Start);
         self.logs.iter().for_each(|logs| logs.begin(&self.cluster.nodes()));
-        self.otlp.iter().for_each(|otlp| otlp.begin(&self.cluster.nodes()));
+        self.checks.iter().for_each(|check| check.begin(&self.cluster.nodes()));
 
         let steps = schedule(&self.scenario).into_iter().map(|(at, kind)| (at, self.begin(kind))).collect();
         scheduler::perform(steps).await
@@ -281,17 +268,17 @@ impl TestEnvironment {
             longest_stall_ms: u64::try_from(longest_stall.as_millis()).unwrap_or(u64::MAX),
         });
         report.config_notes.clone_from(&self.notes);
-        if let Some(aggregates) = &self.aggregates {
-            report.aggregates = Some(aggregates.report(self.timeline.start_time().started_ms..end_ms).await);
+        for check in &self.checks {
+            check.drain(self.timeline.start_time().started_ms..end_ms).await;
         }
         report
     }
 
-    /// Returns the receivers that share the injected faults: those of samples, log lines and OTLP records.
+    /// Returns the receivers that share the injected faults: those of samples, log lines and checks.
     pub(super) fn receivers(&self) -> Vec<&Receiver> {
         let logs = self.logs.as_ref().map(LogFlow::receiver);
-        let otlp = self.otlp.as_ref().map(OtlpFlow::receiver);
-        [&self.receiver].into_iter().chain(logs).chain(otlp).collect()
+        let checks = self.checks.iter().filter_map(|check| check.receiver());
+        [&self.receiver].into_iter().chain(logs).chain(checks).collect()
     }
 
     /// Clears the faults that interrupted steps left active.
@@ -370,16 +357,15 @@ fn verifier_options(scenario: &Scenario, targets: &Targets) -> VerifierOptions {
 }
 
 fn cluster(options: EngineOptions, scenario: &Scenario, config: String) -> ClusterOptions {
-    let memory_limit = scenario.memory_limit.iter().map(|bytes| format!("--memory.limit={bytes}")).collect();
     ClusterOptions {
         nodes: scenario.nodes(),
         cluster_name: options.cluster_name,
         upgrade_from: options.upgrade_from,
         runner: options.runner,
         launch: options.launch,
-        startup: if scenario.aggregate { Startup::Together } else { Startup::FirstAlone },
+        startup: options.startup,
         relays: scenario.has_partitions(),
-        arguments: [options.arguments, memory_limit, scenario.cluster.arguments.clone()].concat(),
+        arguments: [options.arguments, scenario.cluster.arguments.clone()].concat(),
         environment: scenario.cluster.environment.clone(),
         dir: options.dir,
         ..ClusterOptions::new(options.binary, config)

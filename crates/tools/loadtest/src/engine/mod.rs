@@ -2,7 +2,7 @@
 //! its progress. The `report` module evaluates the results.
 
 mod actions;
-mod aggregates;
+mod check;
 mod config;
 mod environment;
 mod monitor;
@@ -14,13 +14,14 @@ use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
 
-use crate::local_cluster::{ClusterError, Launch};
+use process_kit::process::interrupted;
+
+use crate::local_cluster::{ClusterError, Launch, Startup};
 use crate::logs::flow::LogFlow;
-use crate::otlp::OtlpFlow;
-use crate::process::interrupted;
 use crate::report::{CostColumns, Report, side_by_side, table, table_with};
 use crate::scenario::{NodeSelector, Scenario, ScenarioError, check};
 use crate::targets::TargetsError;
+pub use check::{Check, CheckResult};
 pub use config::{Endpoints, Isolated, Sandbox};
 use environment::TestEnvironment;
 pub(crate) use environment::stability_flag;
@@ -37,6 +38,8 @@ pub struct EngineOptions {
     pub upgrade_from: Option<PathBuf>,
     /// How the nodes after the first are started.
     pub launch: Launch,
+    /// How the initial nodes find each other. A user's pipeline that aggregates always starts them together.
+    pub startup: Startup,
     /// Arguments for every node, in addition to those of the scenario.
     pub arguments: Vec<String>,
     /// The binary of Grafana Alloy. If set, the scenario is repeated with Alloy nodes.
@@ -55,6 +58,8 @@ pub struct EngineOptions {
     pub costs: CostColumns,
     /// Rewrites the user's configurations.
     pub sandbox: Option<Arc<dyn Sandbox>>,
+    /// Additional guarantees. They do not apply to the run with Alloy.
+    pub checks: Vec<Arc<dyn Check>>,
 }
 
 impl EngineOptions {
@@ -65,6 +70,7 @@ impl EngineOptions {
             binary,
             upgrade_from: None,
             launch: Launch::Join,
+            startup: Startup::FirstAlone,
             arguments: Vec::new(),
             alloy: None,
             runner: Vec::new(),
@@ -74,6 +80,7 @@ impl EngineOptions {
             json: false,
             costs: CostColumns::Shown,
             sandbox: None,
+            checks: Vec::new(),
         }
     }
 
@@ -93,7 +100,16 @@ impl EngineOptions {
     fn with_alloy(&self, binary: PathBuf) -> Self {
         let dir = self.dir.as_ref().map(|dir| dir.join("alloy"));
         let arguments = vec!["--disable-reporting".to_owned()];
-        Self { binary, upgrade_from: None, launch: Launch::Run, arguments, alloy: None, dir, ..self.clone() }
+        Self {
+            binary,
+            upgrade_from: None,
+            launch: Launch::Run,
+            arguments,
+            alloy: None,
+            dir,
+            checks: Vec::new(),
+            ..self.clone()
+        }
     }
 }
 
@@ -274,9 +290,6 @@ async fn finish(
         Some(logs) => logs.drain().await.err(),
         None => None,
     };
-    if let Some(otlp) = &env.otlp {
-        otlp.drain().await;
-    }
     for (name, stopped) in env.stop_all().await {
         if let Err(error) = stopped {
             screen.line(&format!("failed to stop {name}: {error}"));
@@ -284,8 +297,8 @@ async fn finish(
     }
     let error = error.or(log_error).map(|error| error.to_string());
     let logs = env.logs.as_ref().map(LogFlow::report);
-    let otlp = env.otlp.as_ref().map(OtlpFlow::report);
-    let mut report = Report { interrupted, error, logs, otlp, ..report };
+    let checks = env.checks.iter().map(|check| (check.name(), check.result(&report))).collect();
+    let mut report = Report { interrupted, error, logs, checks, ..report };
     report.passed = report.passed && report.error.is_none() && !report.optional_checks().contains(&false);
     Outcome { interrupted, report: Some(report) }
 }

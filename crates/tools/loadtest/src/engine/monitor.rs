@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use process_kit::http::FetchError;
 use tokio::task::JoinSet;
 
 use crate::clock::{millis, now_ms};
-use crate::http::FetchError;
 use crate::local_cluster::{ActiveTarget, LocalCluster, Node, State, metric_sum};
 use crate::report::NodeCost;
 use crate::stats::ProcessStats;

@@ -4,7 +4,7 @@
 //! of every job are proportional to the size of the fleet, so that a sample predicts the whole.
 
 mod excerpt;
-pub(crate) mod kubernetes;
+pub mod kubernetes;
 pub mod recording;
 mod replay;
 mod server;

@@ -12,6 +12,9 @@ use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use libdeflater::CompressionLvl;
 use parking_lot::Mutex;
+use process_kit::http::{
+    ChunkedBody, Handler, HttpResponse, MAX_BODY_BYTES, Server, text, with_content_type,
+};
 use tokio::net::TcpListener;
 
 use super::kubernetes::{KubernetesFleet, api};
@@ -19,7 +22,6 @@ use super::replay::Replay;
 use super::tally::{JobId, Tally, Traffic};
 use super::{ADDRESS_PLACEHOLDER, Fleet, FleetConfig, FleetSource};
 use crate::clock::now_ms;
-use crate::http::{ChunkedBody, Handler, HttpResponse, MAX_BODY_BYTES, Server, text, with_content_type};
 use crate::pages::{ScrapeTime, gzip};
 use crate::receiver::{WRITER_QUERY, decompress};
 

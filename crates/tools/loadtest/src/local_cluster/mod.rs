@@ -11,10 +11,10 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use process_kit::process::{ProcessError, Stopped};
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-use crate::process::{ProcessError, Stopped};
 pub use crate::relay::PartitionMode;
 use crate::relay::{Partition, Partitions};
 use crate::targets::Delay;
@@ -22,7 +22,7 @@ pub use node::{Node, State};
 pub use status::{ActiveTarget, FetchError, Peer, metric_sum};
 
 /// The environment variable that holds a node's name, for use in its configuration.
-pub(crate) const NODE_VARIABLE: &str = "LOADTEST_NODE";
+pub const NODE_VARIABLE: &str = "LOADTEST_NODE";
 
 /// The command with which nodes join the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -310,7 +310,7 @@ impl LocalCluster {
     }
 
     /// Delays the traffic between nodes in each direction, if the cluster has relays.
-    pub(crate) fn set_link_delay(&self, delay: Duration) {
+    pub fn set_link_delay(&self, delay: Duration) {
         self.shared.link_delay.set(delay);
     }
 
@@ -332,7 +332,7 @@ impl LocalCluster {
     }
 
     /// Adds a node without starting it.
-    pub(crate) fn add(&self) -> Result<Arc<Node>, ClusterError> {
+    pub fn add(&self) -> Result<Arc<Node>, ClusterError> {
         let number = self.started.fetch_add(1, Ordering::Relaxed) + 1;
         let node = Arc::new(Node::new(&self.shared, number)?);
         self.nodes.lock().push(Arc::clone(&node));
@@ -348,7 +348,7 @@ impl Drop for LocalCluster {
 }
 
 /// Starts nodes concurrently, each with the others as its peers, and waits until all are ready.
-pub(crate) async fn start_together(nodes: &[Arc<Node>]) -> Result<(), ClusterError> {
+pub async fn start_together(nodes: &[Arc<Node>]) -> Result<(), ClusterError> {
     let mut starts = JoinSet::new();
     for node in nodes {
         let peers = nodes.iter().filter(|peer| peer.name() != node.name()).map(|peer| peer.advertised());
@@ -362,7 +362,7 @@ pub(crate) async fn start_together(nodes: &[Arc<Node>]) -> Result<(), ClusterErr
 }
 
 /// Returns the requested directory, or a temporary one with its guard.
-pub(crate) fn directory(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), ClusterError> {
+pub fn directory(requested: Option<&Path>) -> Result<(PathBuf, Option<TempDir>), ClusterError> {
     if let Some(dir) = requested {
         std::fs::create_dir_all(dir)
             .map_err(|source| system_error(format!("failed to create {}", dir.display()), source))?;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use process_kit::port::PortReservation;
+use process_kit::process::{Process, ProcessError, Signal, Stopped};
 use tokio::process::Command;
 
 use super::status::NodeClient;
 use super::{ClusterError, Launch, NODE_VARIABLE, SharedState, system_error};
-use crate::port::PortReservation;
-use crate::process::{Process, ProcessError, Signal, Stopped};
 use crate::relay::Relay;
 
 /// The number of ports to try. Except on Linux, another process can bind a port before the node does.
@@ -115,7 +115,7 @@ impl Node {
     }
 
     /// The node's `--storage.path`.
-    pub(crate) fn storage(&self) -> PathBuf {
+    pub fn storage(&self) -> PathBuf {
         self.dir.join("data")
     }
 
@@ -245,7 +245,8 @@ impl Node {
         self.dir.join("config.alloy")
     }
 
-    pub(crate) fn write_config(&self, text: &str) -> Result<(), ClusterError> {
+    /// Replaces the node's configuration file, without a reload.
+    pub fn write_config(&self, text: &str) -> Result<(), ClusterError> {
         let config = self.config();
         std::fs::write(&config, text)
             .map_err(|source| system_error(format!("failed to write {}", config.display()), source))
@@ -293,7 +294,7 @@ impl Node {
     }
 
     /// Sends SIGTERM and waits for the process to exit.
-    pub(crate) async fn stop(&self) -> Result<Stopped, ClusterError> {
+    pub async fn stop(&self) -> Result<Stopped, ClusterError> {
         // A suspended process cannot shut down gracefully.
         if self.state() == State::Paused {
             self.resume();

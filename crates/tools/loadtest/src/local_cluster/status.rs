@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use process_kit::http::Client;
 use serde::Deserialize;
 
 use super::Node;
-use crate::http::Client;
-pub use crate::http::FetchError;
 use crate::targets::Targets;
+pub use process_kit::http::FetchError;
 
 /// The request timeout, so that a suspended node does not block the caller.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);

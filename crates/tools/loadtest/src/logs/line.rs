@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 const PREFIX: &str = "level=info line=";
 
 /// Writes a line of about 150 bytes.
-pub(crate) fn write(line: &mut String, number: usize) {
+pub fn write(line: &mut String, number: usize) {
     line.clear();
     let mixed = number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     let _ = write!(
@@ -19,7 +19,7 @@ pub(crate) fn write(line: &mut String, number: usize) {
 }
 
 /// Returns the number of a line, or `None` if the line is unknown or was modified.
-pub(crate) fn number(line: &str, scratch: &mut String) -> Option<usize> {
+pub fn number(line: &str, scratch: &mut String) -> Option<usize> {
     let number = line.strip_prefix(PREFIX)?.split(' ').next()?.parse().ok()?;
     write(scratch, number);
     (line == scratch).then_some(number)

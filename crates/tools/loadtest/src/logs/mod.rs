@@ -2,7 +2,7 @@
 //! duplicates are allowed only after the kill.
 
 pub mod flow;
-pub(crate) mod line;
+pub mod line;
 pub mod push;
 mod report;
 mod verifier;
@@ -11,12 +11,12 @@ mod writer;
 use std::time::Duration;
 
 use clap::Args;
+use process_kit::process::interrupted;
 use tokio::time::{Instant, sleep_until};
 
 use crate::clock::parse_duration;
 use crate::engine::{EngineError, EngineOptions};
 use crate::local_cluster::{ClusterError, ClusterOptions, LocalCluster, Node};
-use crate::process::interrupted;
 use crate::receiver::{FaultDuration, InjectedFailure};
 use crate::stats::ProcessStats;
 use flow::{LogFlow, LogLoad};

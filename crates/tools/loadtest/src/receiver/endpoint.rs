@@ -87,7 +87,7 @@ impl Endpoint {
 }
 
 /// Decompresses a Snappy block or a zstd frame into the start of `buffer`, and returns its length.
-pub(crate) fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
+pub fn decompress(body: &[u8], buffer: &mut Vec<u8>) -> Result<usize, String> {
     if body.starts_with(&ZSTD_MAGIC) {
         // Only the part that is written becomes resident.
         buffer.clear();

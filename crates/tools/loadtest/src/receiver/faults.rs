@@ -107,7 +107,7 @@ impl Faults {
     }
 
     /// Returns the failure for the next request, if one is active.
-    pub(crate) fn next_failure(&self) -> Option<InjectedFailure> {
+    pub fn next_failure(&self) -> Option<InjectedFailure> {
         let mut inner = self.inner.lock();
         let (failure, remaining) = inner.failure.as_mut()?;
         let failure = *failure;

@@ -3,26 +3,44 @@
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::wire::{Malformed, Series};
-use crate::history::{CHANGING_SEQ, Metric};
-use crate::targets::PROBE_SEQ;
+use crate::targets::{CHANGING_SEQ, PROBE_SEQ};
+
+/// The role of a series in a scrape.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Metric {
+    /// Whether the scrape succeeded.
+    Up,
+    /// The target's scrape counter, which links the samples to an entry of the target's log.
+    Sequence,
+    /// A series that a later scrape may replace: [`CHANGING_SEQ`].
+    Changing,
+    /// Any other series.
+    Other,
+}
 
 /// Information extracted from the labels of a series.
 #[derive(Default)]
-pub(crate) struct SeriesLabels<'a> {
+pub struct SeriesLabels<'a> {
     /// A hash of the labels that is independent of their order. It omits the replica label, which Mimir
     /// removes.
-    pub(crate) identity: u64,
-    pub(crate) name: &'a str,
-    pub(crate) job: &'a str,
-    pub(crate) instance: Option<&'a str>,
-    pub(crate) cluster: Option<&'a str>,
-    pub(crate) replica: Option<&'a str>,
+    pub identity: u64,
+    /// The metric name.
+    pub name: &'a str,
+    /// The label `job`, or empty.
+    pub job: &'a str,
+    /// The label `instance`.
+    pub instance: Option<&'a str>,
+    /// The label `cluster`.
+    pub cluster: Option<&'a str>,
+    /// The label `__replica__`.
+    pub replica: Option<&'a str>,
     /// Whether the labels are sorted and unique.
-    pub(crate) is_sorted: bool,
+    pub is_sorted: bool,
 }
 
 impl<'a> SeriesLabels<'a> {
-    pub(crate) fn read(series: &Series<'a>) -> Result<Self, Malformed> {
+    /// Reads the labels of a series.
+    pub fn read(series: &Series<'a>) -> Result<Self, Malformed> {
         let mut labels = Self { is_sorted: true, ..Self::default() };
         let mut last = "";
 
@@ -48,7 +66,8 @@ impl<'a> SeriesLabels<'a> {
         Ok(labels)
     }
 
-    pub(crate) fn metric(&self) -> Metric {
+    /// Returns the role of the series.
+    pub fn metric(&self) -> Metric {
         match self.name {
             "up" => Metric::Up,
             PROBE_SEQ => Metric::Sequence,

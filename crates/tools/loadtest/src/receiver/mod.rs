@@ -2,7 +2,6 @@
 //! and passes it to a handler: [`Sink`] counts samples, and [`crate::verifier::Verifier`] verifies them. It
 //! must be cheap, because it shares the machine with the agent being measured.
 
-pub mod backends;
 mod endpoint;
 mod faults;
 mod labels;
@@ -20,22 +19,22 @@ use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
 use parking_lot::Mutex;
+use process_kit::http::{Handler, HttpResponse, LOOPBACK, ReservedPort, Server, text, with_content_type};
 use serde::Serialize;
 
 use crate::clock::now_ms;
-use crate::http::{Handler, HttpResponse, LOOPBACK, ReservedPort, Server, text, with_content_type};
 use crate::targets::NODE_HEADER;
 pub use endpoint::Endpoint;
-pub(crate) use endpoint::decompress;
+pub use endpoint::decompress;
 pub use faults::{FaultDuration, Faults, InjectedFailure, ReceiverFault};
-pub(crate) use labels::SeriesLabels;
-pub(crate) use order::SampleOrder;
+pub use labels::{Metric, SeriesLabels};
+pub use order::SampleOrder;
 pub use recorder::{RecordedSeries, Recorder};
 use wire::{Malformed, RequestCounts};
 
 /// The maximum request size, compressed or decompressed. Prometheus has used this limit since its remote-read
 /// advisory.
-const MAX_REQUEST_BYTES: usize = 32 << 20;
+pub const MAX_REQUEST_BYTES: usize = 32 << 20;
 /// The start of the query that distinguishes the writers of a configuration.
 pub const WRITER_QUERY: &str = "loadtest_writer=";
 /// The number of responses kept in the log.

@@ -6,18 +6,20 @@ use super::wire::Sample;
 
 /// How a sample relates to the newest sample of its series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SampleOrder {
+pub enum SampleOrder {
     /// Newer, or the first of its series.
     Newer,
     /// Identical.
     Same,
     /// A different value for the same timestamp.
     Conflict,
+    /// Out of order.
     Older,
 }
 
 impl SampleOrder {
-    pub(crate) fn of(sample: Sample, newest: Option<Sample>) -> Self {
+    /// Compares a sample with the newest one of its series.
+    pub fn of(sample: Sample, newest: Option<Sample>) -> Self {
         let Some(newest) = newest else { return Self::Newer };
 
         match sample.ts_ms.cmp(&newest.ts_ms) {
@@ -29,7 +31,7 @@ impl SampleOrder {
     }
 
     /// Returns Prometheus's error if it rejects such a sample.
-    pub(crate) fn check(self) -> Result<(), &'static str> {
+    pub fn check(self) -> Result<(), &'static str> {
         match self {
             Self::Newer | Self::Same => Ok(()),
             Self::Conflict => Err("duplicate sample for timestamp"),

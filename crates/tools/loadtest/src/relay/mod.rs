@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use futures_util::future::try_join;
 use parking_lot::Mutex;
+use process_kit::http::LOOPBACK;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{JoinHandle, JoinSet};
 
-use crate::http::LOOPBACK;
 use crate::targets::Delay;
 
 /// The maximum number of connections per relay. A node has a few per peer.

@@ -1,10 +1,11 @@
 //! Evaluates a run: splits it into periods at its checkpoints and compares the counts of each period with the
 //! allowances of the active steps.
 
+use std::collections::BTreeMap;
 use std::collections::HashMap;
 use std::time::Duration;
 
-use super::{Growth, GuaranteeCheck, MemoryReport, NodeCost, PeriodCounts, Report, StepReport};
+use super::{Growth, GuaranteeCheck, NodeCost, PeriodCounts, Report, StepReport};
 use crate::clock::millis;
 use crate::engine::{Checkpoint, CheckpointKind, Event, StepResult};
 use crate::receiver::ReceiverTotals;
@@ -77,9 +78,7 @@ impl Report {
             config_notes: Vec::new(),
             writers: run.verifier.writers(),
             logs: None,
-            aggregates: None,
-            otlp: None,
-            memory: run.scenario.memory_limit.map(|limit| MemoryReport::new(limit, &run.nodes)),
+            checks: BTreeMap::new(),
             growth: run.growth.clone(),
             alloy: None,
         }

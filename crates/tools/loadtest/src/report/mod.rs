@@ -2,7 +2,6 @@
 //! cost of each node. It serializes to JSON (see docs/development/load-test-reports.md), and `table`
 //! renders it as text.
 
-mod checks;
 mod counts;
 mod evaluate;
 mod growth;
@@ -13,19 +12,18 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use crate::engine::Event;
+use crate::engine::{CheckResult, Event};
 use crate::logs::LogReport;
 use crate::receiver::ReceiverTotals;
 use crate::scenario::Limit;
 use crate::verifier::{TargetScore, WriterTotals};
-pub use checks::{AggregateReport, MemoryReport, OtlpReport};
 pub use counts::PeriodCounts;
 pub(crate) use evaluate::RunData;
 pub(crate) use growth::Footprints;
 pub use growth::{Growth, ResourceFootprint};
 pub use side_by_side::side_by_side;
-pub use table::{CostColumns, table};
-pub(crate) use table::{columns, mm_ss, short_rate, table_with};
+pub use table::{CostColumns, columns, mm_ss, table};
+pub(crate) use table::{short_rate, table_with};
 
 /// The report of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
@@ -72,15 +70,9 @@ pub struct Report {
     /// The log delivery results, if the scenario writes logs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub logs: Option<LogReport>,
-    /// The aggregation results, if the scenario aggregates.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub aggregates: Option<AggregateReport>,
-    /// The OTLP delivery results, if the scenario sends OTLP records.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub otlp: Option<OtlpReport>,
-    /// The memory check, if the scenario has a memory limit.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub memory: Option<MemoryReport>,
+    /// The result of each [`crate::engine::Check`], by its name.
+    #[serde(flatten)]
+    pub checks: BTreeMap<&'static str, CheckResult>,
     /// The resource growth of each node that ran both at `steady_after` and at the end.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub growth: Vec<Growth>,
@@ -172,13 +164,8 @@ impl StepReport {
 impl Report {
     /// Returns whether each of the optional checks that ran has passed.
     pub(crate) fn optional_checks(&self) -> Vec<bool> {
-        let checks = [
-            self.logs.as_ref().map(|logs| logs.passed),
-            self.aggregates.as_ref().map(|aggregates| aggregates.passed),
-            self.otlp.as_ref().map(|otlp| otlp.passed),
-            self.memory.as_ref().map(|memory| memory.passed),
-        ];
-        checks.into_iter().flatten().collect()
+        let logs = self.logs.iter().map(|logs| logs.passed);
+        logs.chain(self.checks.values().map(|check| check.passed)).collect()
     }
 
     /// The report as JSON.

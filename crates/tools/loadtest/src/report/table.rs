@@ -39,9 +39,7 @@ pub(crate) fn table_with(report: &Report, costs: CostColumns) -> String {
     lines.extend(writers(report));
     lines.extend(growth(&report.growth));
     lines.extend(report.logs.iter().map(|logs| format!("\nlog lines\n{}", logs.table())));
-    lines.extend(report.aggregates.iter().map(ToString::to_string));
-    lines.extend(report.otlp.iter().map(ToString::to_string));
-    lines.extend(report.memory.iter().map(ToString::to_string));
+    lines.extend(report.checks.values().map(|check| check.text.clone()));
     if report.unjudged_samples > 0 {
         lines.push(format!(
             "{} samples were not verified: the series limit was exceeded; lower --churn",
@@ -201,7 +199,7 @@ fn node(node: &NodeCost) -> [String; 9] {
 }
 
 /// Aligns rows in columns: the first to the left, the others to the right.
-pub(crate) fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
+pub fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..N).map(width).collect();
     let line = |row: &[String; N]| {
@@ -264,7 +262,7 @@ pub(super) fn seconds(ms: f64) -> String {
 }
 
 /// Formats a duration as `01:05`.
-pub(crate) fn mm_ss(duration: Duration) -> String {
+pub fn mm_ss(duration: Duration) -> String {
     format!("{:02}:{:02}", duration.as_secs() / 60, duration.as_secs() % 60)
 }
 

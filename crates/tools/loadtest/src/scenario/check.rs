@@ -45,7 +45,7 @@ impl fmt::Display for ScenarioError {
 }
 
 /// Returns all problems of a scenario.
-pub(crate) fn check(scenario: &Scenario) -> Vec<Problem> {
+pub fn check(scenario: &Scenario) -> Vec<Problem> {
     let mut problems = check_settings(scenario);
     let mut cluster = PredictedCluster::new(scenario);
     let mut previous_at = Duration::ZERO;

@@ -2,7 +2,6 @@
 //! anything starts, and `engine` runs them.
 
 mod check;
-mod endurance;
 mod file;
 mod guarantee;
 mod selector;
@@ -10,8 +9,7 @@ mod selector;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-pub(crate) use check::check;
-pub use check::{Problem, ScenarioError};
+pub use check::{Problem, ScenarioError, check};
 pub use file::{parse, read};
 pub use guarantee::{Allowance, AllowanceOverride, Limit};
 pub use selector::{NodeSelection, NodeSelector};
@@ -42,12 +40,6 @@ pub struct Scenario {
     pub load: Load,
     /// Log lines that the initial nodes tail during the run, each from its own files.
     pub logs: Option<LogLoad>,
-    /// OTLP log records per second, divided among the initial nodes. 0 disables the OTLP pipeline.
-    pub otlp_rate: u64,
-    /// Whether the nodes aggregate their samples. Requires the generated configuration.
-    pub aggregate: bool,
-    /// The `--memory.limit` of each node in bytes, which its peak RSS must not exceed.
-    pub memory_limit: Option<u64>,
     /// The time of the baseline for memory, descriptor and disk usage, which must not have grown at the end.
     pub steady_after: Option<Duration>,
     /// The highest allowed age of a target's newest stored sample; see [`Scenario::age_limit`].

@@ -15,9 +15,10 @@ mod trial;
 
 use std::time::Duration;
 
+use process_kit::http::FetchError;
+
 use crate::engine::EngineOptions;
 use crate::fleet::{Fleet, FleetConfig};
-use crate::http::FetchError;
 use crate::local_cluster::ClusterError;
 pub use machine::Machine;
 pub use report::SizingReport;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use process_kit::http::{Client, FetchError};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::http::{Client, FetchError};
 use crate::local_cluster::Node;
 
 /// Evaluating rules for all targets takes a node several seconds.

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use process_kit::http::LOOPBACK;
+
 use super::model::Usage;
 use super::{CLUSTER_NODES, SizingError, SizingOptions};
 use crate::engine::stability_flag;
 use crate::fleet::FleetServer;
-use crate::http::LOOPBACK;
 use crate::local_cluster::{ClusterOptions, LocalCluster, Startup, metric_sum};
 use crate::stats::{ProcessStats, thread_run_times};
 

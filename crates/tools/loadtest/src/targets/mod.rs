@@ -22,10 +22,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode, header};
 use hyper::body::Incoming;
+use process_kit::http::{Handler, HttpResponse, LOOPBACK, Server, text, with_content_type};
 use serde_json::json;
 
 use crate::clock::now_ms;
-use crate::http::{Handler, HttpResponse, LOOPBACK, Server, text, with_content_type};
 use body::SharedBody;
 use classes::SizeClasses;
 pub use labels::{JOB_LABEL, JOBS_QUERY, TARGET_LABEL};
@@ -34,10 +34,12 @@ use log::{ClientNames, ScrapeLog};
 use options::check;
 pub use options::{Churn, TargetOptions, TargetSize, TargetsError};
 use render::TextVersion;
-pub(crate) use render::mix;
+pub use render::mix;
 
 /// The series that counts the scrapes that a target has served.
 pub const PROBE_SEQ: &str = "probe_seq";
+/// A series whose labels change between scrapes. Like [`PROBE_SEQ`], its value is the number of the scrape.
+pub const CHANGING_SEQ: &str = "changing_seq";
 /// The request header that identifies the scraping node in the log.
 pub const NODE_HEADER: &str = "x-probe-node";
 
@@ -247,7 +249,7 @@ impl Targets {
     }
 
     /// Makes the discovery requests of one node fail, or those of none. See [`NODE_HEADER`].
-    pub(crate) fn fail_discovery_for(&self, node: Option<&str>) {
+    pub fn fail_discovery_for(&self, node: Option<&str>) {
         *self.shared.stale_client.lock() = node.map(str::to_owned);
     }
 

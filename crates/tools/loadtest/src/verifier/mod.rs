@@ -19,8 +19,8 @@ use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::clock::millis;
-use crate::history::Metric;
 use crate::loss_model::TAKEOVER_MS;
+use crate::receiver::Metric;
 use crate::receiver::wire::{self, Malformed, RequestCounts, Series};
 use crate::receiver::{Accepted, Origin, SampleOrder, SeriesLabels, WriteHandler, WriteRejection};
 use crate::targets::PROBE_SEQ;
@@ -30,7 +30,7 @@ pub use latest_samples::Totals;
 use pipeline::Cadence;
 pub use pipeline::Pipeline;
 pub use report::{Report, TargetScore, Window, WriterTotals};
-pub(crate) use slots::SlotFault;
+pub use slots::SlotFault;
 pub use slots::SlotGrid;
 pub use target::LiveCounters;
 use target::Target;

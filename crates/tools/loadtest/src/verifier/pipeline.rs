@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use super::history::Sample;
-use crate::history::Metric;
+use crate::receiver::Metric;
 use crate::receiver::wire::Series;
 use crate::targets::Targets;
 

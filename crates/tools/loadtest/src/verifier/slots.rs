@@ -17,22 +17,28 @@ pub struct SlotGrid {
     pub phase_ms: i64,
 }
 
-/// A deviation from one scrape per slot. `next` is a position in the checked timestamps.
+/// A deviation from one scrape per slot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SlotFault {
-    /// The slot has no scrape. It lies before the scrape `next`, or after the last one.
-    Missed { slot: i64, next: usize },
-    /// The scrape `next` is in the same slot as its predecessor.
-    Repeated { slot: i64, next: usize },
+pub enum SlotFault {
+    /// The slot has no scrape.
+    Missed {
+        /// The number of the slot.
+        slot: i64,
+        /// The position of the following scrape in the checked timestamps, or their number if there is none.
+        next: usize,
+    },
+    /// A scrape is in the same slot as its predecessor.
+    Repeated {
+        /// The number of the slot.
+        slot: i64,
+        /// The position of the later scrape in the checked timestamps.
+        next: usize,
+    },
 }
 
 impl SlotGrid {
     /// Checks that ascending timestamps fill each of the `expected` slots, and that no two share any slot.
-    pub(crate) fn faults(
-        &self,
-        timestamps: impl Iterator<Item = i64>,
-        expected: Range<i64>,
-    ) -> Vec<SlotFault> {
+    pub fn faults(&self, timestamps: impl Iterator<Item = i64>, expected: Range<i64>) -> Vec<SlotFault> {
         let mut faults = Vec::new();
         let mut previous = i64::MIN;
 

@@ -7,7 +7,7 @@ use super::history::{History, Sample};
 use super::pipeline::{Pipeline, Reference};
 use super::report::{TargetScore, Window};
 use super::slots::{SlotFault, SlotGrid};
-use crate::history::Metric;
+use crate::receiver::Metric;
 
 /// The maximum number of gaps listed per target.
 const MAX_LISTED_GAPS: usize = 20;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::mock::{BEHAVIOR, binary};
 use loadtest::engine::{EngineError, EngineOptions, Outcome, run};
 use loadtest::load::Load;
-use loadtest::process::Process;
 use loadtest::report::{GuaranteeCheck, Report, StepReport, table};
 use loadtest::scenario::{Scenario, parse};
+use process_kit::process::Process;
 
 /// The variable with the directory of a run in a subprocess. If it is unset, [`run_process`] does nothing.
 const RUN_DIR: &str = "RUN_DIR";

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::mock::{BEHAVIOR, binary};
 use loadtest::local_cluster::{ClusterError, ClusterOptions, Launch, LocalCluster, Startup, State};
-use loadtest::process::ProcessError;
+use process_kit::process::ProcessError;
 
 fn options(dir: &Path, nodes: usize) -> ClusterOptions {
     ClusterOptions { nodes, ..ClusterOptions::new(binary(dir), "logging {}\n".to_owned()) }

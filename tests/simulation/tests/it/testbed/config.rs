@@ -1,7 +1,7 @@
 //! The nodes' configuration. It sets no timeout, deadline or queue size until a schedule changes one.
 
-use loadtest::aggregation::{AggregateCheck, RECEIVER};
-use loadtest::chaos::{Change, Schedule};
+use rig::aggregation::{AggregateCheck, RECEIVER};
+use rig::chaos::{Change, Schedule};
 
 pub fn render(schedule: &Schedule, aggregates: Option<&AggregateCheck>, changes: &[Change]) -> String {
     let changed = |change, before, after| if changes.contains(&change) { after } else { before };

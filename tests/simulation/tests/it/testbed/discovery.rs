@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use component::discovery::Exports;
 use component::{BuildError, Component, Context, RunError, Setup, WorkOutcome};
-use loadtest::chaos::Fault;
-use loadtest::history::DiscoveryUpdate;
+use rig::chaos::Fault;
+use rig::history::DiscoveryUpdate;
 use syntax::Block;
 use tokio::time::sleep;
 

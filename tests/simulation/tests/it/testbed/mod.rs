@@ -20,15 +20,15 @@ use std::time::Duration;
 use cluster::memory::Network;
 use cluster::{Clock, Cluster};
 use futures_util::future::try_join_all;
-use loadtest::aggregation::AggregateCheck;
-use loadtest::chaos::{Backend, Change, Fault, NodeNumber, Schedule, StepError, Testbed};
 use loadtest::clock::millis;
-use loadtest::history::{DiscoveryUpdate, Settings};
 use loadtest::loss_model::SILENT_DETECTION_MS;
 use loadtest::receiver::Endpoint;
 use loadtest::targets::Scrape;
 use parking_lot::Mutex;
 use prometheus::Registry;
+use rig::aggregation::AggregateCheck;
+use rig::chaos::{Backend, Change, Fault, NodeNumber, Schedule, StepError, Testbed};
+use rig::history::{DiscoveryUpdate, Settings};
 use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 

@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 
 use async_trait::async_trait;
 use cluster::{DiscoveryError, PeerDiscovery};
-use loadtest::chaos::NodeNumber;
 use parking_lot::Mutex;
+use rig::chaos::NodeNumber;
 
 /// The pods that exist. A crashed process keeps its pod, and each new pod gets a new address.
 #[derive(Debug, Default)]

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use http::{Request, Response, Uri};
 use http_body_util::{BodyExt as _, Full};
-use loadtest::chaos::Fault;
 use net::{Error, ErrorKind, ResponseBody, Step};
+use rig::chaos::Fault;
 use sink::Transport;
 use tokio::time::sleep;
 

@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use loadtest::chaos::NodeNumber;
 use parking_lot::Mutex;
+use rig::chaos::NodeNumber;
 use tempfile::TempDir;
 
 pub struct Volumes {

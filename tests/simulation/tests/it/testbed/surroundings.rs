@@ -5,11 +5,11 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use loadtest::chaos::{Fault, NodeNumber};
-use loadtest::history::DiscoveryUpdate;
 use loadtest::receiver::Endpoint;
 use loadtest::targets::Scrape;
 use parking_lot::Mutex;
+use rig::chaos::{Fault, NodeNumber};
+use rig::history::DiscoveryUpdate;
 
 use super::Options;
 use super::traces::Traces;

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use component::Target;
 use http::{Request, Response, header};
 use http_body_util::Full;
-use loadtest::chaos::Fault;
-use loadtest::history::changing_line;
 use loadtest::targets::{PROBE_SEQ, Scrape, Targets};
+use rig::chaos::Fault;
+use rig::history::changing_line;
 use scrape::fetch::{ResponseFuture, Transport};
 use tokio::time::sleep;
 

@@ -6,12 +6,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use component::{BuildError, Component, Context, Fanout, NoExports, RunError, Setup};
-use loadtest::chaos::NodeNumber;
 use model::flow::{Capacity, Consume, NoQueue, QueueControl};
 use otelcol_components::{Exports, Output};
 use otlp::span::Span;
 use otlp::{Kind, Otlp, RequestWriter, Telemetry};
 use parking_lot::Mutex;
+use rig::chaos::NodeNumber;
 use serde_json::Value as Json;
 use syntax::Block;
 use tokio::time::sleep;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use loadtest::alloy::Pipeline;
-use loadtest::chaos::Backend;
 use loadtest::clock::{millis, now_ms};
 use loadtest::local_cluster::{ClusterOptions, Launch, LocalCluster};
 use loadtest::receiver::Receiver;
 use loadtest::targets::{TargetOptions, Targets};
+use rig::chaos::Backend;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::Error;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use loadtest::chaos::StoredScrape;
+use rig::chaos::StoredScrape;
 
 /// A target whose newest sample is older than this at the end has not recovered.
 const RECOVERED_AGE_MS: i64 = 15_000;

@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::Uri;
+use process_kit::http::ChunkedBody;
 use serde_json::json;
 use tokio::sync::mpsc::{self, Sender, error::SendError};
 
 use super::{KubernetesFleet, Revision, Workload, selector};
-use crate::http::ChunkedBody;
 use crate::pages::Kind;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -38,7 +38,7 @@ struct Exchange {
 }
 
 /// Returns the body of the response. A resource that the fleet lacks is empty.
-pub(crate) fn respond(fleet: Arc<KubernetesFleet>, url: &Uri) -> ChunkedBody {
+pub fn respond(fleet: Arc<KubernetesFleet>, url: &Uri) -> ChunkedBody {
     let (parent, resource) = url.path().rsplit_once('/').unwrap_or_default();
     let (body, chunks) = mpsc::channel(BUFFERED_CHUNKS);
     let exchange = Exchange {

@@ -1,6 +1,6 @@
 //! The built-in Kubernetes cluster, as a function of time. Its workloads follow `benches/fleet/objects.py`.
 
-pub(crate) mod api;
+pub mod api;
 mod objects;
 mod selector;
 
@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Fleet, Portion, RenderedPage};
 use crate::pages::{Kind, LineOrder, Page, Pod, ScrapeTime, mix};
-pub(crate) use objects::{ApplicationPod, node_name};
+pub use objects::{ApplicationPod, node_name};
 
 /// The namespace of the collectors, node_exporter and kube-state-metrics.
 pub const OWN_NAMESPACE: &str = "monitoring";
@@ -107,7 +107,7 @@ struct Slot {
 struct Revision(usize);
 
 /// A running sample of the built-in fleet.
-pub(crate) struct KubernetesFleet {
+pub struct KubernetesFleet {
     workloads: Vec<Workload>,
     /// The application pods, followed by the kubelets and the other members.
     slots: Vec<Slot>,
@@ -125,7 +125,8 @@ pub(crate) struct KubernetesFleet {
 }
 
 impl KubernetesFleet {
-    pub(crate) fn new(size: KubernetesSize, fleet: &Fleet, share: f64, proxy_url: String) -> Self {
+    /// Creates a `share` of the fleet, whose targets are scraped through `proxy_url`.
+    pub fn new(size: KubernetesSize, fleet: &Fleet, share: f64, proxy_url: String) -> Self {
         let full_pods = size.pods as f64 * fleet.factor;
         let pods = Portion::of(full_pods * share).targets;
         let nodes = Portion::of(size.nodes as f64 * fleet.factor * share);
@@ -217,7 +218,7 @@ impl KubernetesFleet {
     }
 
     /// Replaces the oldest application pod of a fleet without hourly churn. Returns it and its successor.
-    pub(crate) fn replace_pod(&self) -> [ApplicationPod; 2] {
+    pub fn replace_pod(&self) -> [ApplicationPod; 2] {
         let replaced = self.requested_replacements.fetch_add(1, Ordering::Relaxed);
         let slot = self.replacement_order[replaced % self.pods()];
 

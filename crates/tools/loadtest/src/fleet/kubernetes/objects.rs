@@ -27,17 +27,23 @@ enum Stage {
 }
 
 /// What the API server lists for an application pod.
-pub(crate) struct ApplicationPod {
+pub struct ApplicationPod {
     /// The number that it shares with the pods that replace it.
-    pub(crate) slot: usize,
-    pub(crate) namespace: String,
+    pub slot: usize,
+    /// Its namespace.
+    pub namespace: String,
     /// The label `app.kubernetes.io/name`.
-    pub(crate) service: String,
-    pub(crate) name: String,
-    pub(crate) uid: String,
-    pub(crate) node: String,
-    pub(crate) address: Ipv4Addr,
-    pub(crate) has_scrape_annotations: bool,
+    pub service: String,
+    /// Its name.
+    pub name: String,
+    /// Its UID.
+    pub uid: String,
+    /// The name of its node.
+    pub node: String,
+    /// Its IP address.
+    pub address: Ipv4Addr,
+    /// Whether its annotations request scrapes.
+    pub has_scrape_annotations: bool,
 }
 
 impl Workload {
@@ -115,7 +121,7 @@ impl Workload {
 
 impl KubernetesFleet {
     /// Returns the current application pods.
-    pub(crate) fn application_pods(&self) -> Vec<ApplicationPod> {
+    pub fn application_pods(&self) -> Vec<ApplicationPod> {
         let revision = self.revision();
         (0..self.pods()).map(|slot| self.application_pod(slot, revision)).collect()
     }
@@ -345,6 +351,7 @@ impl KubernetesFleet {
     }
 }
 
-pub(crate) fn node_name(node: usize) -> String {
+/// Returns the name of the node with this number.
+pub fn node_name(node: usize) -> String {
     format!("worker-{node}.eu-west-1.compute.example")
 }
