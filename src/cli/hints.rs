@@ -108,6 +108,7 @@ const REMOVED: &[(&[&str], &str, &str)] = &[
         "endurance",
         "this test has moved to the source repository; run `cargo xtask endurance` there",
     ),
+    (&["size", "fleet"], "--nodes", "this flag was removed; use `--kubernetes-nodes`"),
 ];
 
 /// Replaces clap's suggestions in an error with hints. `command` must have been built.
@@ -248,6 +249,8 @@ mod tests {
             ("collector loadtest chaos --help", "`cargo xtask chaos`"),
             ("collector loadtest endurance", "`cargo xtask endurance`"),
             ("collector loadtest endurance --year", "`cargo xtask endurance`"),
+            ("collector loadtest size --config a.alloy --nodes 3", "use `--kubernetes-nodes`"),
+            ("collector loadtest fleet --nodes=3 --config a.alloy", "use `--kubernetes-nodes`"),
         ] {
             let text = error_text(line);
             assert!(text.starts_with("error: ") && text.contains(replacement), "{line}\n{text}");
@@ -259,6 +262,8 @@ mod tests {
         for (line, present, removed) in [
             ("collector loadtest --help", "receiver", "chaos"),
             ("collector loadtest --help", "receiver", "endurance"),
+            ("collector loadtest size --help", "--kubernetes-nodes", "--nodes"),
+            ("collector loadtest fleet --help", "--kubernetes-nodes", "--nodes"),
         ] {
             let help = error_text(line);
             assert!(help.contains(present) && !help.contains(removed), "{line}\n{help}");

@@ -107,7 +107,7 @@ async fn invalid_usage_exits_with_2_before_startup() {
         (vec!["--scenario", file], "broken.yaml:3: unknown key `kil`; did you mean `kill`?"),
         (vec!["--scenario", "/does/not/exist.yaml"], "/does/not/exist.yaml: failed to read the file"),
         (vec!["--nodse", "3"], "did you mean `--nodes`?"),
-        (vec!["size", "--config", file, "--nodes", "1", "--kubernetes-nodes", "1"], "cannot be used with"),
+        (vec!["size", "--config", file, "--nodes", "1"], "use `--kubernetes-nodes`"),
         (vec!["--mix", "50%:10"], "add up to 50.0%"),
         (vec!["--series", "5", "--mix", "100%:10"], "cannot be used with"),
         (vec!["chaos", "--seed", "1"], "run `cargo xtask chaos`"),

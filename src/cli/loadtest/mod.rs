@@ -182,15 +182,10 @@ impl Options {
                     &"--upgrade-from: no step starts a node of this version; add a `restart` or `join`",
                 ))
             }
-            Ok(mut scenario) => {
-                if upgrade_from.is_some() {
-                    scenario.allow_waits_of_earlier_release();
-                }
-                run_scenario(
-                    EngineOptions { dir, alloy, upgrade_from, plain, json, ..engine_options()? },
-                    scenario,
-                )
-            }
+            Ok(scenario) => run_scenario(
+                EngineOptions { dir, alloy, upgrade_from, plain, json, ..engine_options()? },
+                scenario,
+            ),
             Err(error) => Ok(usage_error(&error)),
         }
     }

@@ -38,15 +38,11 @@ struct Subject {
     /// Kubernetes nodes of the built-in fleet [default: one per 30 pods]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u32).range(1..=1_000_000))]
     kubernetes_nodes: Option<u32>,
-    /// Earlier name of --kubernetes-nodes
-    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u32).range(1..=1_000_000))]
-    #[arg(conflicts_with = "kubernetes_nodes")]
-    nodes: Option<u32>,
     /// Series of each application pod of the built-in fleet
     #[arg(long, value_name = "COUNT", default_value_t = 500, value_parser = value_parser!(u32).range(1..=1_000_000))]
     series: u32,
     /// File from `collector loadtest record`, which replaces the built-in fleet
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["pods", "kubernetes_nodes", "nodes", "series"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["pods", "kubernetes_nodes", "series"])]
     fleet: Option<PathBuf>,
     /// Multiply the size of the fleet
     #[arg(long, value_name = "NUMBER", default_value_t = 1.0)]
@@ -65,7 +61,7 @@ impl Subject {
         ensure!((0.001..=1e6).contains(&self.factor), "--factor must be between 0.001 and 1000000");
         ensure!(self.lifetime >= Duration::from_secs(60), "--lifetime must be at least 1m");
 
-        let nodes = self.kubernetes_nodes.or(self.nodes);
+        let nodes = self.kubernetes_nodes;
         let pods = self.pods.or(nodes.map(|nodes| nodes * PODS_PER_NODE)).unwrap_or(DEFAULT_PODS);
         let source = match &self.fleet {
             Some(file) => FleetSource::Recorded(Recording::read(file)?.into()),

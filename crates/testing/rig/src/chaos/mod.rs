@@ -111,7 +111,7 @@ pub async fn run(
     if let Some(existing) = directories.find(|dir| dir.exists()) {
         return Err(ChaosError::DirectoryInUse(existing));
     }
-    let has_backlog_wait = run_help(&options.binary).await?.contains(processes::BACKLOG_WAIT_FLAG);
+    check_binary(&options.binary).await?;
     let options = Arc::new(options);
     let mut pending_seeds = seeds.0.iter();
     let mut running = JoinSet::new();
@@ -121,11 +121,7 @@ pub async fn run(
         while running.len() < options.jobs.max(1)
             && let Some(seed) = pending_seeds.next()
         {
-            running.spawn(run_seed(
-                Arc::clone(&options),
-                Schedule::new(*seed, options.impairment),
-                has_backlog_wait,
-            ));
+            running.spawn(run_seed(Arc::clone(&options), Schedule::new(*seed, options.impairment)));
         }
         tokio::select! {
             () = &mut interrupt => break true,
@@ -145,20 +141,16 @@ pub async fn run(
 }
 
 /// Runs one seed. A problem with the setup is reported as a violation of that seed.
-async fn run_seed(options: Arc<Options>, schedule: Schedule, has_backlog_wait: bool) -> SeedReport {
+async fn run_seed(options: Arc<Options>, schedule: Schedule) -> SeedReport {
     let mut report = SeedReport::new(schedule, now_ms());
 
-    if let Err(error) = run_processes(&options, has_backlog_wait, &mut report).await {
+    if let Err(error) = run_processes(&options, &mut report).await {
         report.fail(now_ms(), &error);
     }
     report
 }
 
-async fn run_processes(
-    options: &Options,
-    has_backlog_wait: bool,
-    report: &mut SeedReport,
-) -> Result<(), StepError> {
+async fn run_processes(options: &Options, report: &mut SeedReport) -> Result<(), StepError> {
     let schedule = report.schedule.clone();
     let (dir, temporary) = match &options.dir {
         Some(dir) => (seed_dir(dir, schedule.seed), None),
@@ -169,7 +161,7 @@ async fn run_processes(
         }
     };
 
-    let driver = Processes::driver(options, schedule, Workload::default(), &dir, has_backlog_wait).await?;
+    let driver = Processes::driver(options, schedule, Workload::default(), &dir).await?;
     *report = tokio::select! {
         report = driver.run() => report,
         never = stalls::monitor(&driver.testbed().cluster, |stall| driver.record_stall(stall)) => match never {},
@@ -190,14 +182,14 @@ fn seed_dir(dir: &Path, seed: u64) -> PathBuf {
     dir.join(format!("seed-{seed}"))
 }
 
-async fn run_help(binary: &Path) -> Result<String, ChaosError> {
+async fn check_binary(binary: &Path) -> Result<(), ChaosError> {
     let binary_error = |reason| ChaosError::Binary { binary: binary.to_owned(), reason };
     let output = Command::new(binary).args(["run", "--help"]).kill_on_drop(true).output().await;
     let output = output.map_err(|error| binary_error(error.to_string()))?;
     if !output.status.success() {
         return Err(binary_error(output.status.to_string()));
     }
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    Ok(())
 }
 
 #[cfg(test)]

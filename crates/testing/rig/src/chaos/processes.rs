@@ -22,8 +22,6 @@ use super::{
 use crate::aggregation::AggregateCheck;
 use crate::history::Settings;
 
-/// Released versions do not have this flag.
-pub(super) const BACKLOG_WAIT_FLAG: &str = "--cluster.backlog-wait";
 /// Longer than any downtime but a late return, and short enough to wait out after a permanent kill.
 const BACKLOG_WAIT_MS: i64 = 15_000;
 /// The nodes' `--cluster.forget-after`. It exceeds the longest scheduled partition.
@@ -52,7 +50,7 @@ pub(super) struct Processes {
     changes: Mutex<Vec<Change>>,
 }
 
-fn settings(schedule: &Schedule, has_backlog_wait: bool) -> Settings {
+fn settings(schedule: &Schedule) -> Settings {
     let is_large = schedule.impairment == Impairment::LargeBacklog;
 
     Settings {
@@ -62,7 +60,7 @@ fn settings(schedule: &Schedule, has_backlog_wait: bool) -> Settings {
         discovery_ms: config::REFRESH_INTERVAL_MS,
         batch_deadline_ms: config::BATCH_DEADLINE_MS,
         max_backoff_ms: config::MAX_BACKOFF_MS,
-        backlog_wait_ms: has_backlog_wait.then_some(BACKLOG_WAIT_MS),
+        backlog_wait_ms: BACKLOG_WAIT_MS,
         forget_after_ms: FORGET_AFTER_MS,
         detection_ms: if schedule.impairment.needs_relays() { SILENT_DETECTION_MS } else { 0 },
         replay_ms: if is_large { LARGE_REPLAY_MS } else { 0 },
@@ -87,7 +85,6 @@ impl Processes {
         schedule: Schedule,
         workload: Workload,
         dir: &Path,
-        has_backlog_wait: bool,
     ) -> Result<Driver<Self>, StepError> {
         let is_large = schedule.impairment == Impairment::LargeBacklog;
         let targets = Targets::start(target_options(&schedule)).await?;
@@ -99,8 +96,10 @@ impl Processes {
             None
         };
 
-        let mut arguments = vec![format!("--cluster.forget-after={FORGET_AFTER_MS}ms")];
-        arguments.extend(has_backlog_wait.then(|| format!("{BACKLOG_WAIT_FLAG}={BACKLOG_WAIT_MS}ms")));
+        let mut arguments = vec![
+            format!("--cluster.forget-after={FORGET_AFTER_MS}ms"),
+            format!("--cluster.backlog-wait={BACKLOG_WAIT_MS}ms"),
+        ];
         arguments.extend_from_slice(&options.arguments);
 
         let cluster = LocalCluster::start(ClusterOptions {
@@ -134,7 +133,7 @@ impl Processes {
         };
         testbed.cluster.set_config(&testbed.config());
 
-        let settings = settings(&schedule, has_backlog_wait);
+        let settings = settings(&schedule);
         Ok(Driver::new(testbed, schedule, settings))
     }
 

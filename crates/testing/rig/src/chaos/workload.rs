@@ -37,9 +37,8 @@ impl WorkloadRun {
             aggregation: false,
             impairment: None,
         };
-        let has_backlog_wait = true;
 
-        let driver = Processes::driver(&options, schedule, workload, dir, has_backlog_wait).await?;
+        let driver = Processes::driver(&options, schedule, workload, dir).await?;
         driver.start_initial_nodes().await?;
         Ok(Self(driver))
     }

@@ -36,9 +36,6 @@ pub struct Chaos {
     print_schedule: bool,
     #[command(flatten)]
     collector: Collector,
-    /// Do not run and verify prometheus.aggregate, for a binary that lacks the component
-    #[arg(long)]
-    no_aggregation: bool,
     /// An additional argument for every node; may be repeated
     #[arg(long = "node-arg", value_name = "ARGUMENT", allow_hyphen_values = true)]
     node_args: Vec<String>,
@@ -68,7 +65,7 @@ impl Chaos {
             arguments: self.node_args,
             dir: self.dir,
             jobs: self.jobs.into(),
-            aggregation: !self.no_aggregation,
+            aggregation: true,
             impairment: self.impairment,
         };
         let progress = |report: &SeedReport| match self.output {

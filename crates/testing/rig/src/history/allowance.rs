@@ -332,10 +332,8 @@ pub(super) fn failed_scrape(
 /// A sample that arrived after a newer one of its series.
 pub(super) fn out_of_order(history: &History, timestamp_ms: i64, arrival_ms: i64) -> Option<Allowance> {
     let returned_late = |kill: &Kill| {
-        let (Some(returned), Some(wait)) = (kill.returned_ms, history.settings.backlog_wait_ms) else {
-            return false;
-        };
-        let expired_ms = kill.span.from_ms + wait;
+        let Some(returned) = kill.returned_ms else { return false };
+        let expired_ms = kill.span.from_ms + history.settings.backlog_wait_ms;
         !kill.storage_lost && returned > expired_ms && timestamp_ms < returned && arrival_ms > expired_ms
     };
     let late = history.kills.iter().any(returned_late);
@@ -378,7 +376,7 @@ pub(crate) fn aggregation_periods(history: &History, setup: Setup) -> Periods {
     let mut periods = Periods { verified: history.start_ms..history.end_ms, ..Periods::default() };
     for kill in &history.kills {
         // The node may still have held its output back because of an earlier kill.
-        let hold_ms = history.settings.backlog_wait_ms.unwrap_or(0) + TAKEOVER_MS;
+        let hold_ms = history.settings.backlog_wait_ms + TAKEOVER_MS;
         let kills = history.kills.iter().map(|other| other.span.from_ms);
         let first_ms =
             kills.filter(|at_ms| *at_ms >= kill.span.from_ms - hold_ms).fold(kill.span.from_ms, i64::min);

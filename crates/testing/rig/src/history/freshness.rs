@@ -63,7 +63,7 @@ fn deadline_ms(history: &History, stale: TimeRange) -> i64 {
     }
 
     // A target waits once for all nodes that were lost while they may have had a backlog.
-    let wait_ms = history.settings.backlog_wait_ms.unwrap_or(0);
+    let wait_ms = history.settings.backlog_wait_ms;
     let recent = TimeRange::new(stale.from_ms - wait_ms - history.settings.detection_ms, stale.to_ms);
     let incidents = history.outages.iter().copied().chain(impairments);
     let first_incident_ms = incidents.map(|span| span.from_ms).min().unwrap_or(i64::MAX);

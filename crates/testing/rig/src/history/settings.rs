@@ -15,8 +15,8 @@ pub struct Settings {
     pub batch_deadline_ms: i64,
     /// The writer's `max_backoff`.
     pub max_backoff_ms: i64,
-    /// The nodes' `--cluster.backlog-wait`, if the binary has that flag.
-    pub backlog_wait_ms: Option<i64>,
+    /// The nodes' `--cluster.backlog-wait`.
+    pub backlog_wait_ms: i64,
     /// The nodes' `--cluster.forget-after`.
     pub forget_after_ms: i64,
     /// The additional time to detect a killed node whose address does not refuse connections.
@@ -34,7 +34,7 @@ impl Default for Settings {
             discovery_ms: 60_000,
             batch_deadline_ms: 5_000,
             max_backoff_ms: 5_000,
-            backlog_wait_ms: Some(30_000),
+            backlog_wait_ms: 30_000,
             forget_after_ms: 3_600_000,
             detection_ms: 0,
             replay_ms: 0,

@@ -20,8 +20,6 @@ const SILENCE_DETECTION: Duration = duration(RECOVERY_MS);
 const UNRESPONSIVE_GRACE: Duration = Duration::from_secs(5);
 /// The default limit for the age of a target's newest stored sample, in addition to the scrape interval.
 const DEFAULT_MAX_DELAY: Duration = Duration::from_secs(15);
-/// A node of 1.0.0 holds samples for this long after each loss of a peer.
-const EARLIER_RELEASE_WAIT: Duration = Duration::from_secs(30);
 /// After a fault of the receiver, samples may be late for this long: a backoff, and the wait for a lost node.
 const RECEIVER_RECOVERY: Duration = Duration::from_secs(45);
 
@@ -64,7 +62,7 @@ impl fmt::Display for Limit {
 }
 
 impl serde::Serialize for Limit {
-    fn serialize<SECS: serde::Serializer>(&self, serializer: SECS) -> Result<SECS::Ok, SECS::Error> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Self::AtMost(max) => serializer.serialize_u64(*max),
             Self::Any => serializer.serialize_str("any"),
@@ -251,13 +249,6 @@ impl Scenario {
         (!self.steps.iter().any(delays_period)).then(|| limit.saturating_add(missed))
     }
 
-    /// Extends the default age limit by the time for which nodes of an earlier release wait for lost peers.
-    pub fn allow_waits_of_earlier_release(&mut self) {
-        let faults = self.steps.iter().filter(|step| step.action.is_fault()).count() as u32;
-        let extended = self.default_age_limit().map(|limit| limit + EARLIER_RELEASE_WAIT * faults);
-        self.max_age = self.max_age.or(extended);
-    }
-
     fn default_age_limit(&self) -> Option<Duration> {
         self.cluster.config.is_none().then(|| self.interval() + DEFAULT_MAX_DELAY)
     }
@@ -373,15 +364,6 @@ mod tests {
         assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::AtMost(0)), Some(SECS(17)));
         assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::AtMost(3)), Some(SECS(23)));
         assert_eq!(scenario.age_limit(SECS(60)..SECS(70), Limit::Any), None);
-    }
-
-    #[test]
-    fn earlier_release_may_delay_samples_only_for_lost_nodes() {
-        for (action, limit) in [(Action::Join(1), 17), (Action::Kill(any_node()), 47)] {
-            let mut scenario = Scenario { steps: vec![step(action)], ..scenario(2) };
-            scenario.allow_waits_of_earlier_release();
-            assert_eq!(scenario.age_limit(SECS(0)..SECS(10), Limit::AtMost(0)), Some(SECS(limit)));
-        }
     }
 
     #[test]

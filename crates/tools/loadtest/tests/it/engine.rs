@@ -162,7 +162,7 @@ async fn join_that_scrapes_twice_violates_the_guarantee() {
 
 #[tokio::test]
 async fn target_and_receiver_steps_follow_the_file() {
-    let scenario = "targets: {count: 4, series: 6, interval: 400ms, churn: 50%}\nfleet: {nodes: 2}\nfor: 6s\nsteps:\n\
+    let scenario = "targets: {count: 4, series: 6, interval: 400ms, churn: 50%}\ncluster: {nodes: 2}\nfor: 6s\nsteps:\n\
                     - {at: 1s, receiver: {fault: slow, delay: 50ms, for: 1s}}\n\
                     - {at: 2500ms, targets: {remove: 1}}\n- {at: 4s, restart: {node: 2}}\n";
     let report = report(parse("x.yaml", scenario).unwrap(), "scrape").await;
@@ -189,7 +189,7 @@ async fn target_and_receiver_steps_follow_the_file() {
 
 #[tokio::test]
 async fn failed_step_aborts_the_run_and_is_reported() {
-    let scenario = "targets: {count: 4, series: 6, interval: 400ms}\nfleet: {nodes: 2}\nsteps:\n\
+    let scenario = "targets: {count: 4, series: 6, interval: 400ms}\ncluster: {nodes: 2}\nsteps:\n\
                     - {at: 1s, join: 1}\n- {at: 2s, configure: {append: never}}\n- {at: 9s, kill: any}\n";
     // The mock has no reload endpoint, so this step fails.
     let report = report(parse("x.yaml", scenario).unwrap(), "scrape, no reload").await;

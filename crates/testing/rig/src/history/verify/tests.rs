@@ -30,7 +30,7 @@ impl HistoryBuilder {
                 discovery_ms: 1_000,
                 batch_deadline_ms: 500,
                 max_backoff_ms: 2_000,
-                backlog_wait_ms: Some(15_000),
+                backlog_wait_ms: 15_000,
                 ..Settings::default()
             },
             start_ms: slot_start_ms(0),

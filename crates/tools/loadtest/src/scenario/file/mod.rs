@@ -75,6 +75,11 @@ fn problem(error: &Error) -> Problem {
     let error = error.without_snippet();
     let line = error.location().map_or(0, |location| location.line());
     let text = match error {
+        Error::SerdeUnknownField { field, expected, .. }
+            if field == "fleet" && expected.contains(&"cluster") =>
+        {
+            "the key `fleet` was removed; rename it to `cluster`".to_owned()
+        }
         Error::SerdeUnknownField { field, expected, .. } => unknown("key", field, expected),
         Error::SerdeUnknownVariant { variant, expected, .. } => unknown("value", variant, expected),
         Error::SerdeMissingField { field, .. } => format!("`{field}` is missing"),
@@ -106,8 +111,7 @@ fn unknown(kind: &str, actual: &str, expected: &[&str]) -> String {
 struct ScenarioFile {
     #[serde(default)]
     name: String,
-    /// The alias keeps scenario files from earlier releases working.
-    #[serde(default, alias = "fleet")]
+    #[serde(default)]
     cluster: ClusterSection,
     #[serde(default)]
     targets: Load,

@@ -235,3 +235,14 @@ fn default_scenario_is_valid_unless_too_short() {
     assert_eq!(check_default(3, 36), []);
     assert!(check_default(1, 60)[0].text.contains("one must remain"));
 }
+
+#[test]
+fn removed_key_names_its_replacement() {
+    let error = |text| parse("old.yaml", text).unwrap_err().to_string();
+
+    let removed = error("name: old\nfleet: {nodes: 2}\nsteps: []\n");
+    assert!(removed.contains("old.yaml:2: the key `fleet` was removed; rename it to `cluster`"), "{removed}");
+
+    let misplaced = error("steps:\n- {at: 1s, fleet: 1}\n");
+    assert!(misplaced.contains("unknown key `fleet`"), "{misplaced}");
+}
