@@ -76,7 +76,7 @@ macro_rules! join {
 
 /// Returns a queue record as a seed for its codec, and as a seed for the transfer frame.
 pub fn queue_record_seeds(record: Vec<u8>) -> Vec<Vec<u8>> {
-    let frame = join![words(&[1]), (record.len() as u32).to_le_bytes(), record];
+    let frame = join![words(&[1]), 0_u32.to_le_bytes(), (record.len() as u32).to_le_bytes(), record];
     vec![with_length(record), frame]
 }
 

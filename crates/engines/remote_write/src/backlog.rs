@@ -64,9 +64,7 @@ impl Adapter<QueuedBatch> for BacklogAdapter {
             match (queued.1.labeling, recipient) {
                 (Labeling::Pending, Some(_)) if recipient != self.settings() => self.finish_labeling(queued),
                 (Labeling::Pending, _) => self.add_external_labels(&mut queued.0),
-                (Labeling::Done, Some(_)) => {}
-                // Releases up to 1.1.0 cannot read the mark, and would reject the whole frame.
-                (Labeling::Done, None) => queued.1.labeling = Labeling::Pending,
+                (Labeling::Done, _) => {}
             }
         }
     }

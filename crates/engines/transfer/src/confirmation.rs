@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::frame::{Format, FrameId, Reply};
+use crate::frame::{FrameId, Reply};
 use crate::{NodeName, Peers};
 
 /// The timeout of a query. A node that has the frame may wait 2 s for its disk.
@@ -42,7 +42,7 @@ pub(crate) async fn confirm(peers: &impl Peers, frames: &mut Vec<Unconfirmed>) -
 }
 
 async fn query(peers: &impl Peers, node: &str, id: FrameId) -> Option<Reply> {
-    let (route, Format::Stream) = peers.connect(node).await.ok()? else { return None };
+    let route = peers.connect(node).await.ok()?;
     peers.send(node, &route, id.query()).await.ok()
 }
 

@@ -2,35 +2,22 @@
 //! little-endian:
 //!
 //! ```text
-//! header │ ( record length u32 │ record )…
+//! stream u64 │ number u32 │ ( record length u32 │ record )…
 //! ```
 //!
-//! Records have the queue's format on disk, so each signal's [`Codec`] encodes them. The header depends on
-//! the [`Format`].
+//! Records have the queue's format on disk, so each signal's [`Codec`] encodes them. The frames of a stream
+//! form one file, so labels are not repeated in each.
 //!
-//! A *query* is a header of [`Format::Stream`] followed by [`QUERY`]. Its reply is [`Reply::Accepted`] if
-//! the frame with that header was accepted. Otherwise it ends the stream, so that the frame never will be.
+//! A *query* is a [`FrameId`] followed by [`QUERY`]. Its reply is [`Reply::Accepted`] if the frame with that
+//! ID was accepted. Otherwise it ends the stream, so that the frame never will be.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, Payload, Records};
 
-/// The first byte of a [`Format::Samples`] frame.
-const SAMPLES_VERSION: u8 = 1;
 /// Takes the place of the records in a query. It is shorter than the length of a record.
 pub(crate) const QUERY: &[u8] = &[0];
 /// The maximum memory that the content of one frame may take. It fits a scrape of two million series.
 const MAX_DECODED_BYTES: usize = 256 << 20;
-
-/// The header of a frame, and whether its records may refer to earlier frames.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Format {
-    /// `stream u64 │ number u32`. The frames of a stream form one file, so labels are not repeated in each.
-    Stream,
-    /// `frame ID u64`, with self-contained frames. Release 1.0.0 uses it for logs and profiles.
-    Logs,
-    /// `1 u8 │ stream u64 │ number u32`, with self-contained frames. Releases up to 1.0.0 use it for samples.
-    Samples,
-}
 
 /// Identifies a frame, so that the receiver can recognize a retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,38 +35,23 @@ impl FrameId {
 
     /// Returns the query for this frame.
     pub fn query(self) -> Bytes {
-        [&Format::Stream.begin_frame(self), QUERY].concat().into()
+        [&self.begin_frame(), QUERY].concat().into()
+    }
+
+    /// Returns a frame without records.
+    pub fn begin_frame(self) -> Vec<u8> {
+        let mut frame = Vec::new();
+        frame.put_u64_le(self.stream);
+        frame.put_u32_le(self.number);
+        frame
     }
 }
 
-impl Format {
-    /// Returns a frame without records.
-    pub(crate) fn begin_frame(self, id: FrameId) -> Vec<u8> {
-        let mut frame = Vec::new();
-        if self == Self::Logs {
-            frame.put_u64_le(id.stream.wrapping_add(id.number.into()));
-            return frame;
-        }
-
-        if self == Self::Samples {
-            frame.put_u8(SAMPLES_VERSION);
-        }
-        frame.put_u64_le(id.stream);
-        frame.put_u32_le(id.number);
-        frame
-    }
-
-    /// Splits a frame into its ID and its records.
-    pub(crate) fn split(self, mut frame: &[u8]) -> Result<(FrameId, &[u8]), MalformedRecord> {
-        if self == Self::Samples && !matches!(frame.try_get_u8(), Ok(SAMPLES_VERSION)) {
-            return Err(MalformedRecord);
-        }
-
-        let stream = frame.try_get_u64_le().map_err(|_| MalformedRecord)?;
-        let number =
-            if self == Self::Logs { 0 } else { frame.try_get_u32_le().map_err(|_| MalformedRecord)? };
-        Ok((FrameId { stream, number }, frame))
-    }
+/// Splits a frame into its ID and its records.
+pub(crate) fn split(mut frame: &[u8]) -> Result<(FrameId, &[u8]), MalformedRecord> {
+    let stream = frame.try_get_u64_le().map_err(|_| MalformedRecord)?;
+    let number = frame.try_get_u32_le().map_err(|_| MalformedRecord)?;
+    Ok((FrameId { stream, number }, frame))
 }
 
 /// The response to a frame.
@@ -153,13 +125,11 @@ pub(crate) fn decode<C: Codec>(
 
 /// Fuzzing entry point for frames. The payloads of a valid frame must encode to a valid frame.
 pub fn fuzz_frame<P: Payload>(data: &[u8]) {
-    for format in [Format::Stream, Format::Logs, Format::Samples] {
-        let Ok((_, records)) = format.split(data) else { continue };
-        let Ok(payloads) = decode(records, &mut P::Codec::for_peer()) else { continue };
+    let Ok((_, records)) = split(data) else { return };
+    let Ok(payloads) = decode(records, &mut P::Codec::for_peer()) else { return };
 
-        let mut encoded = Vec::new();
-        let mut codec = P::Codec::default();
-        payloads.iter().for_each(|payload| put_payload(&mut encoded, &mut codec, payload));
-        assert!(decode(&encoded, &mut P::Codec::for_peer()).is_ok());
-    }
+    let mut encoded = Vec::new();
+    let mut codec = P::Codec::default();
+    payloads.iter().for_each(|payload| put_payload(&mut encoded, &mut codec, payload));
+    assert!(decode(&encoded, &mut P::Codec::for_peer()).is_ok());
 }

@@ -24,9 +24,9 @@ use bytes::Bytes;
 use delivery::MalformedRecord;
 
 pub use destination::Router;
+pub use frame::Reply;
 #[doc(hidden)]
 pub use frame::fuzz_frame;
-pub use frame::{Format, Reply};
 pub use receiver::{ReceiveError, Receiver};
 pub use shipment::{Shipped, ship};
 
@@ -53,10 +53,10 @@ pub trait Peers: Sync {
     /// Returns the nodes that take over `source`, in order of preference.
     fn next_owners(&self, source: u64) -> Vec<NodeName>;
 
-    /// Finds the endpoint on `node`, and the newest format that the node accepts.
-    fn connect(&self, node: &str) -> impl Future<Output = Result<(Self::Route, Format), SendError>> + Send;
+    /// Finds the endpoint on `node`.
+    fn connect(&self, node: &str) -> impl Future<Output = Result<Self::Route, SendError>> + Send;
 
-    /// Returns the [`Adapter::settings`] of that endpoint, or `None` if the node does not report any.
+    /// Returns the [`Adapter::settings`] of that endpoint, or `None` if it has none.
     fn settings(
         &self,
         _node: &str,

@@ -7,7 +7,7 @@ use delivery::{Codec as _, Payload};
 use tokio::time::{Instant, sleep};
 
 use crate::deadline::Deadline;
-use crate::frame::{self, Format, FrameId, Reply};
+use crate::frame::{self, FrameId, Reply};
 use crate::{NodeName, Peers, SendError, SettingsHash};
 
 /// The range of sizes at which a frame is full. The size follows the speed of the link, so that a frame
@@ -56,7 +56,6 @@ enum Failure {
 pub(crate) struct Link<P: Payload, T: Peers> {
     node: NodeName,
     route: T::Route,
-    format: Format,
     /// The settings of the node's endpoint, if it reports any.
     pub settings: Option<SettingsHash>,
     next: FrameId,
@@ -69,7 +68,7 @@ pub(crate) struct Link<P: Payload, T: Peers> {
 impl<P: Payload, T: Peers> Link<P, T> {
     pub async fn connect(peers: &T, node: NodeName, deadline: Deadline) -> Result<Self, SendError> {
         let started = Instant::now();
-        let (route, format) = deadline.wait_for(peers.connect(&node)).await?;
+        let route = deadline.wait_for(peers.connect(&node)).await?;
         let round_trip = started.elapsed();
 
         let settings = deadline.wait_for(peers.settings(&node, &route)).await?;
@@ -77,7 +76,6 @@ impl<P: Payload, T: Peers> Link<P, T> {
         Ok(Self {
             node,
             route,
-            format,
             settings,
             next: FrameId::first(),
             codec: P::Codec::for_peer(),
@@ -106,11 +104,10 @@ impl<P: Payload, T: Peers> Link<P, T> {
                     return Ok(Progress::Accepted(count));
                 }
                 Ok(_) => {}
-                // Nodes of earlier releases do not support queries.
-                Err(Failure::NoResponse(error)) if self.format == Format::Stream => {
+                Err(Failure::NoResponse(error)) => {
                     return Ok(Progress::Unconfirmed { id: self.next, count, error });
                 }
-                Err(Failure::NoResponse(error) | Failure::Rejected(error)) => return Err(error),
+                Err(Failure::Rejected(error)) => return Err(error),
             }
 
             if self.next.number == 0 {
@@ -137,11 +134,7 @@ impl<P: Payload, T: Peers> Link<P, T> {
 
     /// Returns the next frame, and the number of payloads in it.
     fn encode(&mut self, payloads: &[P]) -> (Bytes, usize) {
-        if self.format != Format::Stream {
-            self.codec = P::Codec::for_peer();
-        }
-
-        let mut frame = self.format.begin_frame(self.next);
+        let mut frame = self.next.begin_frame();
         let mut payload_bytes = 0;
         let mut count = 0;
         for payload in payloads {

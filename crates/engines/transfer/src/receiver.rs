@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use crate::destination::{Destination, Router};
-use crate::frame::{self, Format, FrameId, Reply};
+use crate::frame::{self, FrameId, Reply};
 use crate::{Adapter, Unchanged};
 
 /// How many streams a receiver remembers. A leaving node has one at a time.
@@ -78,11 +78,11 @@ impl<P: Payload> Receiver<P> {
     ///
     /// # Errors
     /// See [`ReceiveError`].
-    pub async fn receive(self: Arc<Self>, format: Format, frame: Bytes) -> Result<Reply, ReceiveError> {
+    pub async fn receive(self: Arc<Self>, frame: Bytes) -> Result<Reply, ReceiveError> {
         let receiver = Arc::downgrade(&self);
         let queue = self.destination.queue();
         let now = Instant::now();
-        let result = attribution::spawn_blocking(move || self.accept(format, &frame, now)).await;
+        let result = attribution::spawn_blocking(move || self.accept(&frame, now)).await;
 
         drop(attribution::spawn(async move {
             sleep(IDLE_TIMEOUT).await;
@@ -96,8 +96,8 @@ impl<P: Payload> Receiver<P> {
         Ok(reply)
     }
 
-    fn accept(&self, format: Format, frame: &[u8], now: Instant) -> Result<Reply, ReceiveError> {
-        let (id, records) = format.split(frame).map_err(|error| self.reject(error))?;
+    fn accept(&self, frame: &[u8], now: Instant) -> Result<Reply, ReceiveError> {
+        let (id, records) = frame::split(frame).map_err(|error| self.reject(error))?;
 
         let mut streams = self.streams.lock();
         let index = streams.iter().position(|stream| stream.next.stream == id.stream);
@@ -105,7 +105,7 @@ impl<P: Payload> Receiver<P> {
         let mut stream = known.unwrap_or(Stream::new(id.stream, now));
         stream.active_at = now;
 
-        let reply = self.add_to_queue(&mut stream, format, id, records);
+        let reply = self.add_to_queue(&mut stream, id, records);
 
         streams.push_back(stream);
         enforce_limits(&mut streams);
@@ -115,7 +115,6 @@ impl<P: Payload> Receiver<P> {
     fn add_to_queue(
         &self,
         stream: &mut Stream<P::Codec>,
-        format: Format,
         id: FrameId,
         records: &[u8],
     ) -> Result<Reply, ReceiveError> {
@@ -123,13 +122,13 @@ impl<P: Payload> Receiver<P> {
             return Ok(Reply::Accepted);
         }
 
-        stream.has_ended |= format == Format::Stream && records == frame::QUERY;
+        stream.has_ended |= records == frame::QUERY;
         if stream.has_ended {
             return Ok(Reply::Restart);
         }
 
         let lacks_earlier_records = id.number > stream.next.number || id.number > 0 && stream.codec.is_none();
-        if format == Format::Stream && lacks_earlier_records {
+        if lacks_earlier_records {
             return Ok(Reply::Restart);
         }
 
@@ -140,7 +139,7 @@ impl<P: Payload> Receiver<P> {
 
         let mut codec = stream.codec.take().unwrap_or_else(P::Codec::for_peer);
         let mut payloads = frame::decode(records, &mut codec).map_err(|error| self.reject(error))?;
-        stream.codec = Some(codec).filter(|_| format == Format::Stream);
+        stream.codec = Some(codec);
         self.adapter.admit(&mut payloads).map_err(|error| self.reject(error))?;
 
         if let Err(error) = self.destination.adopt(payloads) {

@@ -203,7 +203,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
 
     /// Divides the pending payloads among `nodes`, and sends until each node has its share or has failed.
     async fn send_pending(&mut self, window: &mut WindowProgress, payloads: &[P], nodes: &[NodeName]) {
-        // Self-contained frames are smaller if the payloads of a source are adjacent.
+        // `divide` needs the payloads of a source to be adjacent.
         window.pending.sort_unstable_by_key(|&index| (payloads[index].source(), index));
         let mut shares = self.divide(std::mem::take(&mut window.pending), payloads, nodes);
         let sending =

@@ -109,7 +109,7 @@ impl Writer for RemoteWrite {
         let targets = setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default();
         let ordering =
             cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait, targets));
-        let transfers = Transfers::for_samples(setup);
+        let transfers = Transfers::new(setup);
 
         let sent = Arc::new(SentSeries::default());
         sent.configure(arguments);

@@ -180,8 +180,7 @@ fn put_families(uncompressed: &mut Vec<u8>, chunk: &Chunk) {
     }
 }
 
-/// Appends the envelope that precedes a batch in its record. An empty envelope is omitted, so that earlier
-/// releases can read the record.
+/// Appends the envelope that precedes a batch in its record. An empty envelope is omitted.
 pub(crate) fn put_envelope(out: &mut Vec<u8>, envelope: &Envelope) {
     if *envelope != Envelope::default() {
         out.push(match envelope.labeling {

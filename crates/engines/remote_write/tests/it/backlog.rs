@@ -12,7 +12,7 @@ use model::flow::{Downstream as _, QueueControl as _};
 use parking_lot::Mutex;
 use remote_write::{Config, Delivery, DrainResult, QueuedBatch};
 use tokio::time::{Instant, sleep};
-use transfer::{Adapter, Format, NodeName, Peers, ReceiveError, Receiver, Reply, SendError, SettingsHash};
+use transfer::{Adapter, NodeName, Peers, ReceiveError, Receiver, Reply, SendError, SettingsHash};
 
 const SECOND: Duration = Duration::from_secs(1);
 const SHIPPED: &str = "collector_remote_write_backlog_shipped_samples_total";
@@ -95,8 +95,6 @@ struct MockCluster {
     frames: Mutex<Vec<(Arc<str>, Bytes)>>,
     /// The number of responses to drop.
     responses_to_drop: Mutex<usize>,
-    /// Whether the nodes run release 1.0.0.
-    is_earlier_release: bool,
     /// How long each frame takes.
     latency: Duration,
     /// The settings that the nodes report.
@@ -115,7 +113,7 @@ impl MockCluster {
 }
 
 impl Peers for MockCluster {
-    type Route = Format;
+    type Route = ();
 
     fn nodes(&self) -> Vec<NodeName> {
         self.nodes.keys().cloned().collect()
@@ -125,22 +123,21 @@ impl Peers for MockCluster {
         self.nodes.keys().nth(source as usize % self.nodes.len()).cloned().into_iter().collect()
     }
 
-    async fn connect(&self, _: &str) -> Result<(Format, Format), SendError> {
-        let format = if self.is_earlier_release { Format::Samples } else { Format::Stream };
-        Ok((format, format))
+    async fn connect(&self, _: &str) -> Result<(), SendError> {
+        Ok(())
     }
 
-    async fn settings(&self, _: &str, _: &Format) -> Result<Option<SettingsHash>, SendError> {
+    async fn settings(&self, _: &str, (): &()) -> Result<Option<SettingsHash>, SendError> {
         Ok(self.labeling)
     }
 
-    async fn send(&self, node: &str, format: &Format, frame: Bytes) -> Result<Reply, SendError> {
+    async fn send(&self, node: &str, (): &(), frame: Bytes) -> Result<Reply, SendError> {
         self.frames.lock().push((node.into(), frame.clone()));
         let Node::Accepts(receiver) = &self.nodes[node] else {
             return Err(SendError::Permanent("unknown endpoint".into()));
         };
 
-        let reply = receiver.clone().receive(*format, frame).await;
+        let reply = receiver.clone().receive(frame).await;
         sleep(self.latency).await;
         if std::mem::replace(&mut *self.responses_to_drop.lock(), 0) > 0 {
             return Err(SendError::Temporary("no response".into()));
@@ -388,15 +385,15 @@ async fn series_keep_external_labels_of_departed_endpoint() {
 async fn malformed_frame_is_rejected_and_counted() {
     let (a, metrics) = start(config(|_| {}), &MockReceiver::default());
     let receiver = receiver_of(&a);
-    for garbage in ["", "\u{1}", "\u{1}garbage that is as long as the head of a frame and longer"] {
-        let reply = receiver.clone().receive(Format::Samples, Bytes::from(garbage)).await;
+    for garbage in ["", "\u{1}", "a stream\0\0\0\0garbage in place of records"] {
+        let reply = receiver.clone().receive(Bytes::from(garbage)).await;
         assert_eq!(reply, Err(ReceiveError::Malformed));
     }
     assert_eq!(metric(&metrics, MALFORMED, ""), 3.0);
 
     a.shutdown(SECOND).await;
-    let empty = Bytes::from_static(&[1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0]);
-    assert_eq!(receiver.receive(Format::Samples, empty).await, Err(ReceiveError::Stopped));
+    let empty = Bytes::from_static(&[0; 12]);
+    assert_eq!(receiver.receive(empty).await, Err(ReceiveError::Stopped));
 }
 
 #[tokio::test(start_paused = true)]
@@ -424,8 +421,8 @@ async fn recipient_has_a_backlog_on_disk_when_it_accepts_it() {
     assert_eq!(metric(&registry, "collector_remote_write_spilled_samples_total", ""), 30.0);
 }
 
-/// Transfers a backlog that needs several frames, and returns their total size.
-async fn transfer_several_frames(mut cluster: MockCluster) -> usize {
+/// Transfers a backlog that needs several frames, and returns them.
+async fn transfer_several_frames(mut cluster: MockCluster) -> Vec<Bytes> {
     const SERIES: usize = 20_000;
     const SCRAPES: i64 = 60;
 
@@ -441,14 +438,17 @@ async fn transfer_several_frames(mut cluster: MockCluster) -> usize {
 
     let frames = cluster.frames.lock();
     assert!(frames.len() > 2);
-    frames.iter().map(|(_, frame)| frame.len()).sum()
+    frames.iter().map(|(_, frame)| frame.clone()).collect()
 }
 
 #[tokio::test(start_paused = true)]
-async fn stream_is_smaller_than_the_frames_of_release_1_0() {
-    let stream = transfer_several_frames(MockCluster::default()).await;
-    let earlier = transfer_several_frames(MockCluster { is_earlier_release: true, ..<_>::default() }).await;
-    assert!(stream < earlier, "{stream} and {earlier} bytes");
+async fn stream_does_not_repeat_labels_in_each_frame() {
+    // The kind of the first record follows the header of the frame and the length of the record.
+    let begins_with_labels = |frame: &Bytes| frame[16] == 1;
+    let frames = transfer_several_frames(MockCluster::default()).await;
+
+    assert!(begins_with_labels(&frames[0]));
+    assert!(!begins_with_labels(frames.last().unwrap()));
 }
 
 #[tokio::test(start_paused = true)]

@@ -49,14 +49,14 @@ impl Peers for LossyPeers {
         vec!["a".into()]
     }
 
-    async fn connect(&self, node: &str) -> Result<(Self::Route, Format), SendError> {
+    async fn connect(&self, node: &str) -> Result<Self::Route, SendError> {
         let (_, receiver) = self.nodes.iter().find(|(name, _)| &**name == node).unwrap();
-        Ok((receiver.clone(), Format::Stream))
+        Ok(receiver.clone())
     }
 
     async fn send(&self, node: &str, receiver: &Self::Route, frame: Bytes) -> Result<Reply, SendError> {
-        let is_query = Format::Stream.split(&frame).unwrap().1 == frame::QUERY;
-        let receive = async { receiver.clone().receive(Format::Stream, frame).await.unwrap() };
+        let is_query = frame::split(&frame).unwrap().1 == frame::QUERY;
+        let receive = async { receiver.clone().receive(frame).await.unwrap() };
 
         match self.loss {
             _ if node != "a" => return Ok(receive.await),

@@ -87,12 +87,12 @@ impl Peers for MockPeers {
         Vec::new()
     }
 
-    async fn connect(&self, _: &str) -> Result<((), Format), SendError> {
-        Ok(((), Format::Stream))
+    async fn connect(&self, _: &str) -> Result<(), SendError> {
+        Ok(())
     }
 
     async fn send(&self, node: &str, (): &(), frame: Bytes) -> Result<Reply, SendError> {
-        let (_, records) = Format::Stream.split(&frame).unwrap();
+        let (_, records) = frame::split(&frame).unwrap();
         let points = frame::decode(records, &mut PointCodec).unwrap();
 
         self.accepted.lock().extend(points.iter().map(|point| (node.to_owned(), point.0)));

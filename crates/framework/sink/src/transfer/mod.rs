@@ -24,9 +24,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transfer::{
-    Adapter, Format, NodeName, Peers as _, ReceiveError, Receiver, Reply, SettingsHash, Unchanged,
-};
+use transfer::{Adapter, NodeName, Peers as _, ReceiveError, Receiver, Reply, SettingsHash, Unchanged};
 
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
@@ -46,8 +44,6 @@ const EVACUATION_DEADLINE: Duration = Duration::from_secs(8);
 pub struct Transfers<P: Payload> {
     cluster: Cluster,
     kinds: RequestKinds,
-    /// The format in which release 1.0.0 transfers this signal.
-    earlier_format: Format,
     runtime: Handle,
     registry: Mutex<Registry<P>>,
 }
@@ -78,30 +74,12 @@ enum Sharing {
 }
 
 impl<P: Payload> Transfers<P> {
-    /// Starts responding to other nodes, for a signal other than samples. Returns `None` outside a cluster.
+    /// Starts responding to other nodes. Returns `None` outside a cluster.
     #[must_use]
     pub fn new(setup: &Setup) -> Option<Arc<Self>> {
-        Self::with_earlier_format(setup, Format::Logs)
-    }
-
-    /// Like [`Transfers::new`], for samples.
-    #[must_use]
-    pub fn for_samples(setup: &Setup) -> Option<Arc<Self>> {
-        let transfers = Self::with_earlier_format(setup, Format::Samples)?;
-
-        let weak = Arc::downgrade(&transfers);
-        transfers.cluster.on_request(&transfers.kinds.samples(), move |message: Bytes| {
-            let (name, frame) = peers::split_name(message).unwrap_or_default();
-            receive(weak.clone(), move |endpoint| endpoint.name == name, Format::Samples, frame)
-        });
-        Some(transfers)
-    }
-
-    fn with_earlier_format(setup: &Setup, earlier_format: Format) -> Option<Arc<Self>> {
         let transfers = Arc::new(Self {
             cluster: (*setup.services().get::<Cluster>()?).clone(),
             kinds: RequestKinds::new(setup.id()),
-            earlier_format,
             runtime: Handle::current(),
             registry: Mutex::new(Registry {
                 endpoints: Vec::new(),
@@ -165,10 +143,8 @@ impl<P: Payload> Transfers<P> {
         });
         self.registry.lock().endpoints.push(endpoint.clone());
 
-        self.accept_frames(&self.kinds.stream(key), key, Format::Stream);
-        if self.earlier_format == Format::Logs {
-            self.accept_frames(&self.kinds.logs(key), key, Format::Logs);
-        }
+        let weak = Arc::downgrade(self);
+        self.cluster.on_request(&self.kinds.stream(key), move |frame| receive(weak.clone(), key, frame));
 
         if let Some(SettingsHash(hash)) = adapter.settings() {
             let response = Bytes::copy_from_slice(&hash.to_le_bytes());
@@ -197,31 +173,22 @@ impl<P: Payload> Transfers<P> {
         impairment
     }
 
-    fn accept_frames(self: &Arc<Self>, kind: &str, key: EndpointKey, format: Format) {
-        let weak = Arc::downgrade(self);
-        self.cluster.on_request(kind, move |frame: Bytes| {
-            receive(weak.clone(), move |endpoint| endpoint.key == key, format, frame)
-        });
-    }
-
     fn keys(&self) -> Vec<EndpointKey> {
         self.registry.lock().endpoints.iter().map(|endpoint| endpoint.key).collect()
     }
 }
 
-/// Passes a frame to the newest endpoint that `is_addressed`.
+/// Passes a frame to the newest endpoint with this `key`.
 async fn receive<P: Payload>(
     transfers: Weak<Transfers<P>>,
-    is_addressed: impl Fn(&Registered<P>) -> bool,
-    format: Format,
+    key: EndpointKey,
     frame: Bytes,
 ) -> Result<Bytes, String> {
     let transfers = transfers.upgrade().ok_or("the component has stopped")?;
-    let endpoint =
-        transfers.registry.lock().endpoints.iter().rfind(|endpoint| is_addressed(endpoint)).cloned();
+    let endpoint = transfers.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key).cloned();
     let endpoint = endpoint.ok_or("the component has no such endpoint on this node")?;
 
-    pass_frame(&transfers.runtime, &endpoint.name, endpoint.receiver.clone(), format, frame).await
+    pass_frame(&transfers.runtime, &endpoint.name, endpoint.receiver.clone(), frame).await
 }
 
 /// Passes a frame to the receiver of the endpoint `name`, and returns the response to its sender.
@@ -229,11 +196,10 @@ async fn pass_frame<P: Payload>(
     runtime: &Handle,
     name: &str,
     receiver: Arc<Receiver<P>>,
-    format: Format,
     frame: Bytes,
 ) -> Result<Bytes, String> {
     // This runs on the runtime that sends heartbeats.
-    let task = runtime.spawn(receiver.receive(format, frame));
+    let task = runtime.spawn(receiver.receive(frame));
     let result = task.await.unwrap_or(Err(ReceiveError::Stopped));
 
     if let Err(error @ ReceiveError::Malformed) = result {
@@ -323,13 +289,11 @@ impl<P: Payload> Transfer<P> {
     }
 
     fn peers(&self, allowed: Option<Vec<NodeName>>) -> ClusterPeers {
-        let Transfers { cluster, kinds, earlier_format, .. } = &*self.transfers;
+        let Transfers { cluster, kinds, .. } = &*self.transfers;
 
         ClusterPeers {
             cluster: cluster.clone(),
             kinds: kinds.clone(),
-            earlier_format: *earlier_format,
-            name: self.endpoint.name.clone(),
             key: self.endpoint.key,
             router: self.endpoint.rerouting.get().map(|rerouting| rerouting.key),
             own_keys: self.transfers.keys(),

@@ -59,7 +59,7 @@ async fn watch(cluster: Cluster, kinds: RequestKinds, admission: DiscoveryStatus
             impairment.end();
         }
 
-        // A peer that rejects the request lacks the component, or runs an earlier release.
+        // A peer that rejects the request lacks the component.
         let has_response =
             responses.iter().any(|response| matches!(response, Ok(_) | Err(RequestError::Failed(_))));
         let is_participant = members.iter().any(|peer| peer.is_self && peer.state != State::Viewer);

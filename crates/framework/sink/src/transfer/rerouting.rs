@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use delivery::{DrainResult, Endpoint, Payload, Undelivered};
-use transfer::{Format, Receiver, Router};
+use transfer::{Receiver, Router};
 
 use super::{Transfer, Transfers, pass_frame};
 use crate::endpoint_key::{EndpointKey, TransferScope};
@@ -65,5 +65,5 @@ async fn receive<P: Payload>(
     });
     let (name, receiver) = found.ok_or("the component has no backend for this data on this node")?;
 
-    pass_frame(&transfers.runtime, &name, receiver, Format::Stream, frame).await
+    pass_frame(&transfers.runtime, &name, receiver, frame).await
 }

@@ -98,7 +98,6 @@ impl Node {
 /// `None` is a node without the endpoint. The first response to each frame is lost.
 struct MockPeers {
     nodes: BTreeMap<&'static str, Option<Node>>,
-    format: Format,
     seen_frames: Mutex<Vec<Bytes>>,
     /// A node that restarts when it is first contacted, and when it is back.
     restart: Option<(&'static str, OnceLock<Instant>)>,
@@ -106,7 +105,7 @@ struct MockPeers {
 
 impl MockPeers {
     fn new<const N: usize>(nodes: [(&'static str, Option<Node>); N]) -> Self {
-        Self { nodes: nodes.into(), format: Format::Stream, seen_frames: Mutex::default(), restart: None }
+        Self { nodes: nodes.into(), seen_frames: Mutex::default(), restart: None }
     }
 
     fn rows(&self) -> usize {
@@ -148,7 +147,7 @@ impl Peers for MockPeers {
         Vec::new()
     }
 
-    async fn connect(&self, name: &str) -> Result<(Self::Route, Format), SendError> {
+    async fn connect(&self, name: &str) -> Result<Self::Route, SendError> {
         if let Some((_, back_at)) = self.restart.as_ref().filter(|(node, _)| *node == name)
             && back_at.set(Instant::now() + Duration::from_secs(1)).is_ok()
         {
@@ -156,11 +155,11 @@ impl Peers for MockPeers {
         }
 
         let node = self.nodes[name].as_ref().ok_or(SendError::Permanent("no such endpoint".to_owned()))?;
-        Ok((node.receiver.clone(), self.format))
+        Ok(node.receiver.clone())
     }
 
     async fn send(&self, _: &str, receiver: &Self::Route, frame: Bytes) -> Result<Reply, SendError> {
-        let reply = receiver.clone().receive(self.format, frame.clone()).await.unwrap();
+        let reply = receiver.clone().receive(frame.clone()).await.unwrap();
 
         let mut seen_frames = self.seen_frames.lock();
         if seen_frames.contains(&frame) {
@@ -173,13 +172,11 @@ impl Peers for MockPeers {
 
 #[tokio::test(start_paused = true)]
 async fn one_node_gets_each_row_once_despite_lost_responses() {
-    for format in [Format::Stream, Format::Logs, Format::Samples] {
-        let nodes = [("a", Some(Node::new(100))), ("b", Some(Node::new(100))), ("other", None)];
-        let mock = MockPeers { format, ..MockPeers::new(nodes) };
+    let nodes = [("a", Some(Node::new(100))), ("b", Some(Node::new(100))), ("other", None)];
+    let mock = MockPeers::new(nodes);
 
-        assert_eq!((mock.transfer().await, mock.rows()), ((12, 0), 12));
-        assert!(mock.nodes.values().flatten().any(|node| node.rows() == 12));
-    }
+    assert_eq!((mock.transfer().await, mock.rows()), ((12, 0), 12));
+    assert!(mock.nodes.values().flatten().any(|node| node.rows() == 12));
 }
 
 #[tokio::test(start_paused = true)]
@@ -204,16 +201,16 @@ async fn transfer_waits_for_its_only_recipient_to_return() {
 }
 
 #[tokio::test]
-async fn frame_of_release_1_0_is_accepted_unless_truncated() {
+async fn frame_is_accepted_unless_truncated() {
     let node = Node::new(100);
     let record = [0_u64, 5].map(u64::to_le_bytes).concat();
-    let frame = Bytes::from([&7_u64.to_le_bytes()[..], &16_u32.to_le_bytes(), &record].concat());
+    let frame = Bytes::from([&7_u64.to_le_bytes()[..], &[0; 4], &16_u32.to_le_bytes(), &record].concat());
 
-    for length in [0, 7, 9, frame.len() - 1] {
-        let reply = node.receiver.clone().receive(Format::Logs, frame.slice(..length)).await;
+    for length in [0, 7, 11, 13, frame.len() - 1] {
+        let reply = node.receiver.clone().receive(frame.slice(..length)).await;
         assert_eq!(reply, Err(ReceiveError::Malformed), "{length}");
     }
-    assert_eq!(node.receiver.clone().receive(Format::Logs, frame).await, Ok(Reply::Accepted));
+    assert_eq!(node.receiver.clone().receive(frame).await, Ok(Reply::Accepted));
     assert_eq!(node.rows(), 1);
 }
 
@@ -222,6 +219,6 @@ async fn frame_that_exceeds_the_memory_bound_is_rejected() {
     let record = [&16_u32.to_le_bytes()[..], &[0; 16]].concat();
     let frame = [vec![0; 12], record.repeat(257)].concat();
 
-    let reply = Node::new(100).receiver.receive(Format::Stream, frame.into()).await;
+    let reply = Node::new(100).receiver.receive(frame.into()).await;
     assert_eq!(reply, Err(ReceiveError::Malformed));
 }

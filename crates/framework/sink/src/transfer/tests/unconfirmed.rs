@@ -14,7 +14,7 @@ use delivery::{
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
-use transfer::{Format, NodeName, Peers, Reply, SendError, Unchanged};
+use transfer::{NodeName, Peers, Reply, SendError, Unchanged};
 
 use super::{Node, Row};
 
@@ -87,13 +87,13 @@ impl Peers for FaultyPeers {
         self.nodes()
     }
 
-    async fn connect(&self, name: &str) -> Result<(usize, Format), SendError> {
-        Ok((self.0.iter().position(|peer| peer.name == name).unwrap(), Format::Stream))
+    async fn connect(&self, name: &str) -> Result<usize, SendError> {
+        Ok(self.0.iter().position(|peer| peer.name == name).unwrap())
     }
 
     async fn send(&self, _: &str, index: &usize, frame: Bytes) -> Result<Reply, SendError> {
         let peer = &self.0[*index];
-        let receive = || peer.node.receiver.clone().receive(Format::Stream, frame.clone());
+        let receive = || peer.node.receiver.clone().receive(frame.clone());
         let is_query = frame.len() == HEADER_BYTES + 1;
 
         let fault = *peer.fault.lock();
@@ -197,7 +197,7 @@ async fn frame_that_arrives_after_its_query_is_rejected() {
     assert_eq!(peers.transfer(directory.path(), 60 * SECOND).await, ROWS);
 
     let frame = peers.0[0].delayed.lock()[0].clone();
-    assert_eq!(peers.0[0].node.receiver.clone().receive(Format::Stream, frame).await, Ok(Reply::Restart));
+    assert_eq!(peers.0[0].node.receiver.clone().receive(frame).await, Ok(Reply::Restart));
     assert_eq!(peers.rows(), [0, ROWS as usize]);
 }
 
