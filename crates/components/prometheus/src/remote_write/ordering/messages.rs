@@ -1,15 +1,12 @@
 //! The peer requests of kind `remote_write.ordering <component>`, and their responses, as JSON. Unknown
 //! fields are ignored, so that later versions can add some.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use remote_write::{Activity, BacklogReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-
-/// A node that keeps up has no older samples. It exceeds the default batch deadline.
-const RECENT: Duration = Duration::from_secs(8);
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -26,7 +23,7 @@ pub(super) enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         known_absent: Option<Vec<String>>,
     },
-    /// Requests the list of those of these sources that wait for other nodes. Release 1.0.0 rejects it.
+    /// Requests the list of those of these sources that wait for other nodes.
     Waiting {
         #[serde(flatten)]
         address: Address,
@@ -46,11 +43,9 @@ pub(super) enum Request {
 /// The endpoint that a request is about.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct Address {
-    /// Its name on the requesting node.
+    /// Its name on the requesting node. The keys decide, but release 1.3.0 requires the field.
     pub endpoint: String,
-    /// Its [`sink::EndpointKey`], and then those of all endpoints of the component on that node. Release
-    /// 1.0.0 omits them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// Its [`sink::EndpointKey`], and then those of all endpoints of the component on that node.
     pub keys: Vec<[u64; 3]>,
 }
 
@@ -58,7 +53,6 @@ pub(super) struct Address {
 pub(super) struct Response {
     delivering: bool,
     failing: bool,
-    #[serde(default)]
     stuck: bool,
     /// Sources with the time of their oldest undelivered sample, in milliseconds since the epoch.
     oldest: Vec<(u64, i64)>,
@@ -71,8 +65,8 @@ pub(super) struct Response {
     /// Since when `absent` is complete, if that is before the start of the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub absent_since: Option<SystemTime>,
-    /// The hash of the endpoint's destination. Release 1.0.0 omits it.
-    pub destination: Option<u64>,
+    /// The hash of the endpoint's destination.
+    pub destination: u64,
     /// All sources of the node's backlog, if they were requested and are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog_sources: Option<Vec<u64>>,
@@ -92,7 +86,7 @@ pub(super) struct AbsentBacklog {
 impl Response {
     pub(super) fn new(report: BacklogReport, absent: Vec<(String, Duration)>, destination: u64) -> Self {
         Self {
-            destination: Some(destination),
+            destination,
             backlog_sources: None,
             emptied_ms_ago: None,
             absent_since: None,
@@ -105,23 +99,12 @@ impl Response {
         }
     }
 
-    /// Returns whether the node runs release 1.0.0.
-    pub(super) fn is_from_earlier_release(&self) -> bool {
-        self.destination.is_none()
-    }
-
     /// Forgets the samples of a node that had transferred them before a round of this `age` began. In an
     /// earlier round, their recipient may have responded before it had them.
     pub(super) fn omit_transferred(&mut self, age: Duration) {
         if self.emptied_ms_ago.is_some_and(|ago| Duration::from_millis(ago) > age) {
             self.oldest.clear();
         }
-    }
-
-    /// Returns whether the node cannot deliver, or has more than the samples of its last seconds.
-    pub(super) fn shows_backlog(&self) -> bool {
-        let recent = wall_clock::since(UNIX_EPOCH).saturating_sub(RECENT).as_millis() as i64;
-        self.failing || self.stuck || self.oldest.iter().any(|(_, time)| *time < recent)
     }
 
     /// Returns the peer's backlog, and the nodes that it knows to be absent.
@@ -152,7 +135,8 @@ mod tests {
 
     #[test]
     fn transferred_samples_count_in_a_round_that_began_before_the_transfer_ended() {
-        let body = r#"{"delivering":false,"failing":true,"oldest":[[7,1]],"absent":[],"emptied_ms_ago":50}"#;
+        let body = r#"{"delivering":false,"failing":true,"stuck":false,"oldest":[[7,1]],"absent":[],
+            "destination":3,"emptied_ms_ago":50}"#;
         let mut response = decode::<Response>(body.as_bytes()).unwrap();
 
         response.omit_transferred(Duration::from_millis(50));
@@ -162,20 +146,18 @@ mod tests {
         assert_eq!(response.oldest, []);
     }
 
-    /// Release 1.1.0 sends this request, and continues without a response.
-    #[test]
-    fn request_for_accepted_scrapes_is_declined() {
-        assert!(decode::<Request>(br#"{"accepted":{"endpoint":"e","sources":[7]}}"#).is_err());
-    }
-
     #[test]
     fn wire_format_is_stable_and_extensible() {
-        let address = Address { endpoint: "e".to_owned(), keys: Vec::new() };
+        let address = Address { endpoint: "e".to_owned(), keys: vec![[1, 2, 3]] };
         let request =
             Request::Oldest { address, sources: vec![u64::MAX], list_backlog: false, known_absent: None };
         assert!(decode::<Request>(&encode(&request)).is_ok());
-        assert_eq!(encode(&request), r#"{"oldest":{"endpoint":"e","sources":[18446744073709551615]}}"#);
-        let body = r#"{"delivering":false,"failing":true,"oldest":[[7,-1]],"absent":[["a",1500]],"later":1}"#;
+        assert_eq!(
+            encode(&request),
+            r#"{"oldest":{"endpoint":"e","keys":[[1,2,3]],"sources":[18446744073709551615]}}"#
+        );
+        let body = r#"{"delivering":false,"failing":true,"stuck":false,"oldest":[[7,-1]],
+            "absent":[["a",1500]],"destination":3,"later":1}"#;
         let (report, absent) = decode::<Response>(body.as_bytes()).unwrap().into_parts();
         assert_eq!(report, BacklogReport { activity: Activity::Failing, oldest: vec![(7, -1)] });
         assert_eq!(absent, [("a".to_owned(), Duration::from_millis(1500))]);

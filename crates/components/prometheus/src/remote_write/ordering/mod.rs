@@ -282,12 +282,10 @@ impl Endpoints {
         address: &Address,
         filter: fn(&BacklogReporter) -> bool,
     ) -> Option<Arc<BacklogReporter>> {
-        let mut candidates = self.select(filter).into_iter();
+        let candidates = self.select(filter).into_iter();
         let peer_keys: Vec<EndpointKey> =
             address.keys.iter().copied().map(EndpointKey::from_hashes).collect();
-        let Some((peer_key, peer_keys)) = peer_keys.split_first() else {
-            return candidates.find_map(|(name, reporter)| (name == address.endpoint).then_some(reporter));
-        };
+        let (peer_key, peer_keys) = peer_keys.split_first()?;
 
         let keys: Vec<EndpointKey> =
             candidates.clone().map(|(_, reporter)| reporter.destination.key).collect();

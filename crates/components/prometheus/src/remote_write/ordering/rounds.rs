@@ -241,11 +241,11 @@ impl OrderingTask {
             let response = response.unwrap_or(Err(RequestError::TimedOut));
             let state = match response.map(|body| messages::decode::<Response>(&body)) {
                 Ok(Ok(mut response)) => {
-                    self.inform_witness(peer, &mut response);
+                    let absent_backlogs = std::mem::take(&mut response.absent_backlogs);
+                    self.reporter.witness.lock().inherit(absent_backlogs, Instant::now());
                     response.omit_transferred(requested_at.elapsed());
 
-                    let is_own_destination =
-                        response.destination.is_none_or(|hash| hash == self.reporter.destination.hash);
+                    let is_own_destination = response.destination == self.reporter.destination.hash;
                     let complete_since = response.absent_since.unwrap_or(peer.started);
                     let (report, reported_absent) = response.into_parts();
                     is_own_destination_failing |= is_own_destination && report.activity == Activity::Failing;
@@ -263,7 +263,7 @@ impl OrderingTask {
                         State::Viewer | State::Participant => PeerState::Reported(report),
                     }
                 }
-                // The peer lacks the endpoint or runs an earlier release.
+                // The peer lacks the endpoint.
                 Err(RequestError::Failed(_)) if !is_loading(peer) => continue,
                 Ok(Err(_)) | Err(_) if self.may_be_behind(peer) => PeerState::Unresponsive,
                 Ok(Err(_)) | Err(_) => PeerState::UnresponsiveWithoutBacklog,
@@ -337,16 +337,6 @@ impl OrderingTask {
         let reporting: Vec<&Peer> = members.iter().filter(has_reported).collect();
 
         handover::cleared_sources(&self.peers, &reporting, &round.sources).await
-    }
-
-    fn inform_witness(&self, peer: &Peer, response: &mut Response) {
-        let mut witness = self.reporter.witness.lock();
-        witness.inherit(std::mem::take(&mut response.absent_backlogs), Instant::now());
-
-        // A round queries specific targets, so it can reveal a backlog that a fetch does not.
-        if response.is_from_earlier_release() && response.shows_backlog() {
-            witness.record_earlier_release_behind(peer, Instant::now());
-        }
     }
 
     fn may_be_behind(&self, peer: &Peer) -> bool {

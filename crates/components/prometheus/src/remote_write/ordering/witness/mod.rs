@@ -22,8 +22,6 @@ const WITNESSES: usize = 3;
 const MAX_LIST_AGE: Duration = Duration::from_secs(3);
 /// A node may have worked for this long after its last sign of life.
 const MAX_SILENT_WORK: Duration = Duration::from_secs(1);
-/// A node of 1.0.0 reports only a part of its backlog, so it counts as behind for this long after it was.
-const ASSUMED_REPLAY_TIME: Duration = Duration::from_secs(600);
 /// Nodes disagree by up to this much about the time of one loss.
 const SAME_LOSS_WITHIN: Duration = Duration::from_secs(15);
 /// The maximum number of absent nodes whose lists are kept. The latest are.
@@ -45,8 +43,6 @@ impl SourceList {
 struct Member {
     started: SystemTime,
     list: Option<SourceList>,
-    /// When this member, which runs release 1.0.0, last showed a backlog.
-    behind_at: Option<Instant>,
     /// The earliest time at which a transfer may have added sources that the list lacks.
     transfer_after: Option<Instant>,
     /// Until then, it may have a queue of its previous process that it has not opened.
@@ -57,14 +53,7 @@ struct Member {
 
 impl Member {
     fn new(started: SystemTime) -> Self {
-        Self {
-            started,
-            list: None,
-            behind_at: None,
-            transfer_after: None,
-            has_participated: false,
-            has_backlog: false,
-        }
+        Self { started, list: None, transfer_after: None, has_participated: false, has_backlog: false }
     }
 
     fn into_current_list(self, last_heard: Instant) -> Option<SourceList> {
@@ -131,7 +120,7 @@ impl Witness {
                     self.record_absent(node.name.clone(), list.sources, last_heard);
                 }
             } else if member.has_participated {
-                // Nodes of 1.0.0 report it as absent nevertheless.
+                // A peer may report it as absent nevertheless, from an older record or its stored list.
                 self.record_absent(node.name.clone(), [], last_heard);
             }
         }
@@ -145,22 +134,6 @@ impl Witness {
             member.list = sources.map(|sources| SourceList { at, sources: BTreeSet::from_iter(sources) });
             member.transfer_after = None;
         }
-    }
-
-    /// Like [`Self::record_earlier_release`], for a response that shows a backlog.
-    pub(super) fn record_earlier_release_behind(&mut self, peer: &Peer, at: Instant) {
-        if let Some(member) = self.member_mut(peer) {
-            member.behind_at = Some(at);
-        }
-        self.record_earlier_release(peer, at);
-    }
-
-    /// Records a response of a node of 1.0.0, which returns no list. Its list is empty unless it was behind.
-    pub(super) fn record_earlier_release(&mut self, peer: &Peer, at: Instant) {
-        let Some(member) = self.member_mut(peer) else { return };
-
-        let keeps_up = member.behind_at.is_none_or(|behind_at| behind_at + ASSUMED_REPLAY_TIME < at);
-        self.record_list(peer, keeps_up.then(Vec::new), at);
     }
 
     fn member_mut(&mut self, peer: &Peer) -> Option<&mut Member> {
@@ -234,20 +207,10 @@ impl Witness {
     }
 }
 
-/// Returns the members that this node is a witness of: those that precede it by name. Nodes of 1.0.0 cannot
-/// be witnesses, so they do not count towards the limit.
+/// Returns the members that this node is a witness of: those that precede it by name.
 pub(super) fn witnessed(members: &[Peer]) -> Vec<&Peer> {
     let own_index = members.iter().position(|member| member.is_self).unwrap_or(0);
     let (before, after) = members.split_at(own_index);
 
-    let mut closer_witnesses = 0;
-    let mut witnessed = Vec::new();
-    for peer in after.iter().skip(1).chain(before).rev() {
-        if closer_witnesses == WITNESSES {
-            break;
-        }
-        witnessed.push(peer);
-        closer_witnesses += usize::from(peer.backlogs != Backlogs::Unknown);
-    }
-    witnessed
+    after.iter().skip(1).chain(before).rev().take(WITNESSES).collect()
 }

@@ -94,29 +94,12 @@ fn list_of_a_previous_process_does_not_count() {
 }
 
 #[test]
-fn node_of_the_earlier_release_is_awaited_only_if_it_has_shown_a_backlog() {
-    for (was_behind, expected) in [(false, Some(Vec::new())), (true, None)] {
-        let now = Instant::now();
-        let mut witness = witness(now);
-        if was_behind {
-            witness.record_earlier_release_behind(&peer("a"), now);
-        } else {
-            witness.record_earlier_release(&peer("a"), now);
-        }
-        witness.record_earlier_release(&peer("a"), now + SECOND);
-
-        assert_eq!(lose(&mut witness, &[peer("b")], now + SECOND), expected);
-    }
-}
-
-#[test]
-fn node_witnesses_its_predecessors_and_the_earlier_releases_among_them() {
+fn node_witnesses_its_predecessors() {
     let mut members = ["a", "b", "c", "d", "e", "f"].map(peer);
     members[1].is_self = true;
-    members[5].backlogs = Backlogs::Unknown;
 
     let names: Vec<&str> = witnessed(&members).iter().map(|peer| peer.name.as_str()).collect();
-    assert_eq!(names, ["a", "f", "e", "d"]);
+    assert_eq!(names, ["a", "f", "e"]);
 }
 
 #[test]
