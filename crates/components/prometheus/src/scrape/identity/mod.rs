@@ -44,32 +44,29 @@ struct Inner {
     /// By name, including the rank.
     domains: Mutex<HashMap<Name, Weak<Domain>>>,
     next_member_id: AtomicU64,
-    tasks: [AbortHandle; 2],
+    task: AbortHandle,
 }
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.tasks.iter().for_each(AbortHandle::abort);
+        self.task.abort();
     }
 }
 
 impl ClaimDirectory {
-    /// Starts the directory on the current runtime. Call it before the node participates: peers treat a
-    /// participant without a directory as an older release.
+    /// Starts the directory on the current runtime. Call it before the node participates, because any
+    /// participant can be the coordinator.
     #[must_use]
     pub fn start(cluster: Cluster) -> Self {
         let table = Arc::new(Mutex::new(ClaimTable::default()));
         sync::serve(&cluster, &table);
-        let tasks = [
-            tokio::spawn(sync::follow_coordinator(cluster.clone(), table.clone())).abort_handle(),
-            tokio::spawn(sync::detect_older_peers(cluster.clone(), table.clone())).abort_handle(),
-        ];
+        let task = tokio::spawn(sync::follow_coordinator(cluster.clone(), table.clone())).abort_handle();
         Self(Arc::new(Inner {
             cluster,
             table,
             domains: Mutex::default(),
             next_member_id: AtomicU64::new(0),
-            tasks,
+            task,
         }))
     }
 

@@ -1,13 +1,11 @@
 //! Keeps this node's claims equal to the coordinator's, and responds to peers when this node is the
 //! coordinator.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cluster::{Cluster, Peer, RequestError, State};
-use futures_util::future::join_all;
 use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -24,8 +22,6 @@ const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How many of the next oldest participants are queried while the coordinator does not respond.
 const DEPUTIES: usize = 4;
-/// The delay after a failed request.
-const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Identifies a process: a restarted node has the same name.
 type ProcessId = (String, SystemTime);
@@ -125,7 +121,7 @@ async fn compare(
     coordinator: &Peer,
     table: &Mutex<ClaimTable>,
 ) -> Result<(), RequestError> {
-    if !coordinator.is_self && !table.lock().is_natural_only() {
+    if !coordinator.is_self {
         let response = request(cluster, coordinator, wire::DIGEST, Bytes::new()).await?;
         table.lock().compare(&wire::decode_digest(&response).ok_or_else(malformed)?);
     }
@@ -139,13 +135,11 @@ async fn resolve(
     table: &Mutex<ClaimTable>,
 ) -> Result<(), RequestError> {
     loop {
-        let (ids, queries): (Vec<_>, Vec<ClaimQuery>) = {
-            let table = table.lock();
-            if table.is_natural_only() {
-                return Ok(());
-            }
-            table.due_queries(Instant::now(), QueryScope::Unconfirmed, wire::MAX_QUERIES).into_iter().unzip()
-        };
+        let (ids, queries): (Vec<_>, Vec<ClaimQuery>) = table
+            .lock()
+            .due_queries(Instant::now(), QueryScope::Unconfirmed, wire::MAX_QUERIES)
+            .into_iter()
+            .unzip();
         if queries.is_empty() {
             return Ok(());
         }
@@ -186,7 +180,7 @@ async fn resolve_with_deputies(cluster: &Cluster, peers: &[Peer], table: &Mutex<
     let mut deputies: Vec<&Peer> =
         by_age.into_iter().skip(1).take_while(|peer| !peer.is_self).take(DEPUTIES).collect();
 
-    while !deputies.is_empty() && !table.lock().is_natural_only() {
+    while !deputies.is_empty() {
         let (ids, queries): (Vec<_>, Vec<ClaimQuery>) = table
             .lock()
             .due_queries(Instant::now(), QueryScope::Pending, wire::MAX_QUERIES)
@@ -219,47 +213,4 @@ fn resolve_provisionally(table: &mut ClaimTable) {
         table.due_queries(now, QueryScope::Pending, usize::MAX).into_iter().unzip();
     let claims = table.resolve(&queries, now);
     table.apply(ids.into_iter().zip(claims).collect(), ClaimStatus::Provisional);
-}
-
-/// Restricts the table to natural claims while a peer runs a release that has no claim directory: such a
-/// peer would scrape a target under its natural claim as well. Runs until it is aborted.
-pub(super) async fn detect_older_peers(cluster: Cluster, table: Arc<Mutex<ClaimTable>>) {
-    let mut supported: HashMap<ProcessId, bool> = HashMap::new();
-
-    loop {
-        let peers = cluster.peers();
-        // A viewer owns nothing, and may not have registered its handlers yet.
-        let owners: Vec<&Peer> =
-            peers.iter().filter(|peer| !peer.is_self && peer.state != State::Viewer).collect();
-        let unknown = owners.iter().filter(|peer| !supported.contains_key(&process_id(peer)));
-        let probes = unknown.map(|peer| probe(&cluster, peer));
-        let results = join_all(probes).await;
-        supported.extend(results.into_iter().flatten());
-        let cached_support = |peer: &&Peer| {
-            supported.get_key_value(&process_id(peer)).map(|(id, is_supported)| (id.clone(), *is_supported))
-        };
-        supported = owners.iter().filter_map(cached_support).collect();
-        let natural_only = supported.values().any(|supported| !supported);
-        if table.lock().is_natural_only() != natural_only {
-            table.lock().set_natural_only(natural_only);
-            tracing::info!(
-                enabled = !natural_only,
-                "claim inheritance changed because of the peers' versions"
-            );
-        }
-        if supported.len() == owners.len() {
-            cluster.peers_changed(&peers).await;
-        } else {
-            sleep(RETRY_DELAY).await;
-        }
-    }
-}
-
-/// Whether a peer has a claim directory; `None` if it did not respond.
-async fn probe(cluster: &Cluster, peer: &Peer) -> Option<(ProcessId, bool)> {
-    match request(cluster, peer, wire::DIGEST, Bytes::new()).await {
-        Ok(_) => Some((process_id(peer), true)),
-        Err(RequestError::Failed(_)) => Some((process_id(peer), false)),
-        Err(_) => None,
-    }
 }

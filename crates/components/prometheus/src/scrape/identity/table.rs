@@ -104,8 +104,6 @@ pub(super) struct ClaimTable {
     digest: Digest,
     /// Where in `by_claim_key` the next comparison continues.
     last_compared: (u64, EntryId),
-    /// A peer supports only natural claims.
-    natural_only: bool,
 }
 
 impl Default for ClaimTable {
@@ -120,7 +118,6 @@ impl Default for ClaimTable {
             unconfirmed_added: Arc::default(),
             digest: vec![0; BUCKETS],
             last_compared: (0, (0, 0)),
-            natural_only: false,
         }
     }
 }
@@ -182,8 +179,7 @@ impl ClaimTable {
 
         for (key, _) in added {
             let Some(query) = self.query((pool, key)) else { continue };
-            let existing = if self.natural_only { Some(query.natural) } else { self.registry.lookup(&query) };
-            if let Some(claim) = existing {
+            if let Some(claim) = self.registry.lookup(&query) {
                 self.set_claim((pool, key), claim);
             }
         }
@@ -244,9 +240,6 @@ impl ClaimTable {
 
     /// Applies the results of queries. Returns how many targets changed a claim that they were using.
     pub(super) fn apply(&mut self, resolved: Vec<(EntryId, Claim)>, status: ClaimStatus) -> usize {
-        if self.natural_only {
-            return 0;
-        }
         let (mut changed, mut replaced) = (Vec::new(), 0);
         // All outdated claims are released first, because two targets may swap theirs.
         for (id, claim) in resolved {
@@ -266,9 +259,6 @@ impl ClaimTable {
 
     /// Resolves queries as the coordinator.
     pub(super) fn resolve(&mut self, queries: &[ClaimQuery], now: Instant) -> Vec<Claim> {
-        if self.natural_only {
-            return queries.iter().map(|query| query.natural.clone()).collect();
-        }
         let resolve = |query: &ClaimQuery| {
             let before = self.registry.get(&query.natural);
             let claim = self.registry.resolve(query, now);
@@ -303,19 +293,6 @@ impl ClaimTable {
             self.unconfirmed.insert(id);
             self.last_compared = (key, id);
         }
-    }
-
-    pub(super) fn is_natural_only(&self) -> bool {
-        self.natural_only
-    }
-
-    /// Switches to natural claims, or allows other claims again.
-    pub(super) fn set_natural_only(&mut self, natural_only: bool) {
-        if natural_only && !self.natural_only {
-            let all = self.by_series.iter().filter_map(|(_, id)| Some((*id, self.natural(*id)?))).collect();
-            self.apply(all, ClaimStatus::Provisional);
-        }
-        self.natural_only = natural_only;
     }
 
     fn hint(&self, (pool, key): EntryId) -> Option<KeyHint> {
@@ -482,19 +459,18 @@ mod tests {
         #[test]
         fn incremental_assignment_matches_full_scan(
             steps in prop::collection::vec(
-                (1..3_u64, prop::collection::vec((0..6_u64, 1..5_u64), 0..6), 0..4_u8),
+                (1..3_u64, prop::collection::vec((0..6_u64, 1..5_u64), 0..6), any::<bool>()),
                 1..20,
             )
         ) {
             let mut table = node("a", &[]);
             table.add_pool("b".into());
             let now = Instant::now();
-            for (pool, targets, action) in steps {
+            for (pool, targets, is_resolved) in steps {
                 let hints = targets.iter().map(|(key, series)| hint(*key, *series)).collect();
                 table.assign(pool, &hints, now);
                 assert_assignments_are_current(&mut table);
-                table.set_natural_only(action == 0);
-                if action > 1 {
+                if is_resolved {
                     let (ids, queries): (Vec<_>, Vec<_>) =
                         table.due_queries(now + MOVE_WINDOW, QueryScope::Unconfirmed, usize::MAX).into_iter().unzip();
                     let claims = table.resolve(&queries, now);
@@ -576,16 +552,5 @@ mod tests {
 
         table.compare(&[1; BUCKETS]);
         assert_eq!(table.unconfirmed.len(), table.by_claim_key.iter().count());
-    }
-
-    #[test]
-    fn older_peer_restricts_table_to_natural_claims() {
-        let mut table = node("a", &[hint(1, 7)]);
-        converge(&mut table, None);
-        table.assign(1, &KeyMap::from_iter([hint(2, 7)]), Instant::now());
-        table.set_natural_only(true);
-        assert_eq!(table.assignment(1), Assignment::default());
-        table.assign(1, &KeyMap::from_iter([hint(3, 7), hint(4, 8)]), Instant::now());
-        assert_eq!(table.assignment(1), Assignment::default());
     }
 }
