@@ -13,7 +13,6 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Cursor;
 use super::handover::HANDOVER_ACK_TIMEOUT;
-use super::peer_positions::Reporting;
 
 const SLOT_MS: u64 = 5_000;
 /// The period for which a crashed node's progress is unknown.
@@ -127,13 +126,13 @@ impl LogOwnership {
     /// Returns where to start reading, or `None` to use the `local` position. A handover includes the
     /// exact position, and after a crash `local` is a recent copy of it. Without such a copy, only the time
     /// until which the previous owner had the log is known.
-    pub fn cursor(&self, start: &StartEvent, local: Option<Cursor>, reporting: Reporting) -> Option<Cursor> {
+    pub fn cursor(&self, start: &StartEvent, local: Option<Cursor>) -> Option<Cursor> {
         if let Some(state) = &start.state {
             // The previous owner may have started alone, with older positions than this node has stored.
             let received = Cursor::parse(std::str::from_utf8(state).ok()?)?;
             return local.is_none_or(|local| !local.is_after(&received)).then_some(received);
         }
-        if local.is_some() && reporting == Reporting::AllNodes {
+        if local.is_some() {
             return None;
         }
 
@@ -150,10 +149,7 @@ impl LogOwnership {
             return None;
         }
         let estimate = (owned_until.saturating_sub(UNCERTAINTY_MS) / 1000) as i64;
-        match local {
-            Some(local) if local.since() >= estimate => None,
-            _ => Some(Cursor::at(estimate)),
-        }
+        Some(Cursor::at(estimate))
     }
 
     pub fn permit(&self, key: &str) -> Option<ForwardPermit> {

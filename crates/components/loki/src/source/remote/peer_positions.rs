@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, Peer, RejectionKind, RequestError};
+use cluster::{Cluster, Peer, RequestError};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -21,20 +21,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 const TIME_PER_REQUEST: Duration = Duration::from_millis(50);
 /// How long the start of a log waits for the first report of a peer.
 const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long after a node's departure its logs may still be waiting for a new owner.
-const TAKEOVER_PERIOD: Duration = Duration::from_secs(120);
 
 /// The key and the encoded cursor of some logs.
 pub(super) type ReportedPositions = Vec<(String, String)>;
-
-/// Which nodes report their positions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Reporting {
-    /// All do, so a stored position is at most a few seconds behind that of the log's last owner.
-    AllNodes,
-    /// A current or recent member does not, because it runs an earlier release.
-    Partial,
-}
 
 /// Serves this node's positions, and polls those of its peers.
 pub(super) struct PeerPositions {
@@ -45,8 +34,6 @@ pub(super) struct PeerPositions {
     peers: HashMap<String, PeerState>,
     polls: JoinSet<PeerResponse>,
     next_poll: Instant,
-    /// When the last peer that does not report has left.
-    silent_peer_left_at: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -56,8 +43,6 @@ struct PeerState {
     is_being_polled: bool,
     /// Whether the start of a log has waited for its first report.
     was_awaited: bool,
-    /// Whether it does not know the request.
-    is_silent: bool,
 }
 
 struct PeerResponse {
@@ -84,7 +69,6 @@ impl PeerPositions {
             peers: HashMap::new(),
             polls: JoinSet::new(),
             next_poll: Instant::now(),
-            silent_peer_left_at: None,
         }
     }
 
@@ -117,13 +101,6 @@ impl PeerPositions {
         responses.into_iter().flatten().flat_map(|response| self.record(response)).collect()
     }
 
-    pub fn reporting(&self) -> Reporting {
-        let is_partial = self.peers.values().any(|peer| peer.is_silent)
-            || self.silent_peer_left_at.is_some_and(|left_at| left_at.elapsed() < TAKEOVER_PERIOD);
-
-        if is_partial { Reporting::Partial } else { Reporting::AllNodes }
-    }
-
     fn poll_peers(&mut self) {
         self.update_members();
         self.next_poll = Instant::now() + POLL_INTERVAL.max(TIME_PER_REQUEST * self.peers.len() as u32);
@@ -147,9 +124,6 @@ impl PeerPositions {
             self.peers.insert(member.name.clone(), previous.remove(&member.name).unwrap_or_default());
         }
 
-        if previous.values().any(|peer| peer.is_silent) {
-            self.silent_peer_left_at = Some(Instant::now());
-        }
         self.members = members;
     }
 
@@ -159,18 +133,12 @@ impl PeerPositions {
 
         let report = match result {
             Ok(body) => serde_json::from_slice::<PositionReport>(&body).map_err(|error| error.to_string()),
-            Err(error) => {
-                state.is_silent |= matches!(
-                    error.rejection_kind(),
-                    Some(RejectionKind::NoHandler | RejectionKind::LegacyNoHandler)
-                );
-                Err(error.to_string())
-            }
+            Err(error) => Err(error.to_string()),
         };
 
         match report {
             Ok(PositionReport { revision, positions }) => {
-                (state.revision, state.is_silent) = (Some(revision), false);
+                state.revision = Some(revision);
                 positions
             }
             Err(error) => {

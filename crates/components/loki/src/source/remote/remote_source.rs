@@ -23,7 +23,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use super::follower::Follower;
 use super::handover::{hand_over, wait_for_acks};
 use super::ownership::LogOwnership;
-use super::peer_positions::{PeerPositions, ReportedPositions, Reporting};
+use super::peer_positions::{PeerPositions, ReportedPositions};
 use super::position_store::PositionStore;
 use super::{Cursor, FollowerContext, LogTarget, Remote, RemoteLog as _};
 use crate::source::file::cursors;
@@ -257,15 +257,13 @@ impl<R: Remote> RemoteSource<R> {
 
     /// Starts following a log that this node has acquired.
     async fn acquire(&mut self, start: StartEvent) {
-        let mut reporting = Reporting::Partial;
         if let Some(peer_positions) = &mut self.peer_positions {
             let positions = peer_positions.first_reports().await;
-            reporting = peer_positions.reporting();
             self.copy_positions(positions);
         }
 
         let Some(key) = self.ownership.acquire(&start) else { return };
-        if let Some(cursor) = self.ownership.cursor(&start, self.stored_cursor(&key), reporting) {
+        if let Some(cursor) = self.ownership.cursor(&start, self.stored_cursor(&key)) {
             self.draining.remove(&key); // its position is older
             self.positions.lock().set(&key, &cursor);
         }
