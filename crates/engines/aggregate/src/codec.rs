@@ -8,12 +8,11 @@ use model::source_state::SourceId;
 const VERSION: u8 = 1;
 
 /// The first byte of a message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Version {
-    /// The messages of 1.0.0.
-    #[default]
+    /// Release 1.3.0 sends it until it has a response, and again after a failed request.
     V1 = 1,
-    /// Adds annotations to frames, and the rules to responses.
+    /// Adds annotations and members to frames.
     V2 = 2,
 }
 

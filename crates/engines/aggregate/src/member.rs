@@ -91,7 +91,7 @@ impl SentMembers<'_> {
 /// The series that a partial consists of, in a received frame.
 #[derive(Clone, Copy)]
 pub(crate) enum Members<'a> {
-    /// Any number of encoded members. 1.0.0 lists none.
+    /// Any number of encoded members.
     Combined(&'a [u8]),
     Isolated(Member),
 }

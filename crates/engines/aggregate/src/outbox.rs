@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use crate::codec::{Version, Writer};
+use crate::codec::Writer;
 use crate::open_window::Payload;
 use crate::rule::Rule;
 use crate::siblings::Divisible;
@@ -52,7 +52,7 @@ impl Outbox {
     }
 
     /// Encodes the partition, the owner's presumed mark and one of the frames.
-    pub(crate) fn encode(&self, frame: &Frame, out: &mut Writer, version: Version) {
+    pub(crate) fn encode(&self, frame: &Frame, out: &mut Writer) {
         out.count(frame.payload.partition);
         out.varint(self.merged);
 
@@ -60,10 +60,8 @@ impl Outbox {
         out.varint(frame.sequence);
         out.time(frame.payload.window);
         out.bytes(&frame.payload.bytes);
-        if version == Version::V2 {
-            out.bytes(&frame.payload.annotations);
-            out.bytes(&frame.payload.members);
-        }
+        out.bytes(&frame.payload.annotations);
+        out.bytes(&frame.payload.members);
         out.flag(END_OF_FRAMES);
     }
 

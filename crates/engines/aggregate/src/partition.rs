@@ -52,7 +52,6 @@ pub(crate) struct ReceivedFrame<'a> {
     pub(crate) window: i64,
     pub(crate) entries: &'a [u8],
     pub(crate) annotations: &'a [u8],
-    /// Empty if the sender or the recipient is 1.0.0.
     pub(crate) members: Bytes,
 }
 

@@ -1,7 +1,7 @@
 //! The groups that a node has rejected in a window, because of `max_groups` or its memory.
 //!
 //! Other nodes, or later scrapes, may add to the same group. Its owner must then omit the window, so the
-//! sender lists the hashes in a frame without entries. Older releases ignore such a frame.
+//! sender lists the hashes in a frame without entries.
 
 use std::sync::Arc;
 

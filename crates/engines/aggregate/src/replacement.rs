@@ -40,8 +40,6 @@ pub(crate) struct Replacement {
     inherited: Option<Arc<Coverage>>,
     /// Until this time, queries can return series that were forwarded before the current rules applied.
     doubtful_until: i64,
-    /// Until this time, a source without state may come from 1.0.0, which hands over none for gauges.
-    pub(crate) old_peers_until: i64,
 }
 
 impl Replacement {
@@ -67,9 +65,9 @@ impl Replacement {
         self.sources.insert(source, KnownSource::new(self.inherited.clone(), now));
     }
 
-    /// Whether this aggregator or one that has handed the source over may have had its previous scrape.
-    pub(crate) fn may_have_had(&self, source: SourceId, slot: Slot) -> bool {
-        self.sources.contains_key(&source) || slot.start <= self.old_peers_until
+    /// Whether this aggregator or one that has handed the source over has had its previous scrape.
+    pub(crate) fn has_had(&self, source: SourceId) -> bool {
+        self.sources.contains_key(&source)
     }
 
     /// Forgets a source, and returns the coverage of its last scrape.
@@ -129,9 +127,8 @@ impl Replacement {
 
         let source = self.sources.entry(id).or_insert_with(|| {
             let may_have_bypassed = slot.previous_scrape.is_some() || is_doubtful;
-            let is_covered = !may_have_bypassed || slot.start <= self.old_peers_until;
 
-            KnownSource::new(is_covered.then(|| rules.coverage.clone()), slot.start)
+            KnownSource::new((!may_have_bypassed).then(|| rules.coverage.clone()), slot.start)
         });
 
         if source.slot.replace(slot.start) != Some(slot.start) {

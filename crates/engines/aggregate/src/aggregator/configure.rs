@@ -79,7 +79,7 @@ impl Aggregator {
     }
 
     fn scope_of(&self, rules: &Rules) -> Scope {
-        let directories = self.peers.values().filter_map(|peer| peer.directory.as_ref());
+        let directories = self.peers.values().map(|peer| &peer.directory);
         let differing =
             directories.filter(|peer| self.settings.is_clustered && peer.ids != rules.directory.ids);
 

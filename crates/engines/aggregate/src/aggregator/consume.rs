@@ -99,9 +99,7 @@ impl Aggregator {
         };
         let admission = Admission::new(self.settings.max_groups, free_bytes);
 
-        // A partition of 1.0.0 would write an infinite minimum for a group that has only NaN.
-        let keeps_nan = slot.start > self.replacement.old_peers_until
-            && !rule.outputs.iter().all(|output| output.is_counter());
+        let keeps_nan = !rule.outputs.iter().all(|output| output.is_counter());
         let input = Input {
             batch,
             slot,

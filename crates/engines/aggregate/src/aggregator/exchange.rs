@@ -4,8 +4,7 @@
 //! frames. The [response](super::response) lists the partitions that the node holds, so a request without
 //! frames finds the owners. Requests can be lost or repeated without effect on the results.
 //!
-//! The first delivery is a greeting without frames, which 1.0.0 skips as an unknown rule. Later releases
-//! respond with version 2.
+//! The first delivery is a greeting without frames, which identifies the rules of the sender.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +19,7 @@ use crate::directory::Directory;
 use crate::ending::Ending;
 use crate::rule::{Kind, Output};
 use crate::stats::Problem;
-use crate::{MIN_RETENTION, PARTITIONS, retention, window_end};
+use crate::{PARTITIONS, retention, window_end};
 
 /// No further frame is added to a request of this size.
 const REQUEST_BYTES: usize = 8 << 20;
@@ -35,19 +34,16 @@ const DEPARTURE: u64 = 1;
 const POLL_INTERVAL: i64 = 750;
 
 /// What a peer has last reported.
-#[derive(Default)]
 pub(super) struct Peer {
-    version: Version,
-    /// `None` for 1.0.0.
-    pub(super) directory: Option<Directory>,
+    pub(super) directory: Directory,
     pub(super) responded_at: i64,
 }
 
 /// What a request has contained apart from its frames.
 struct MergedRequest {
     sender: u64,
-    /// The hash of the sender's rules, or `None` for 1.0.0.
-    rules: Option<u64>,
+    /// The hash of the sender's rules.
+    rules: u64,
     /// The partitions that it had frames for.
     partitions: BTreeSet<usize>,
 }
@@ -56,7 +52,7 @@ impl Peer {
     /// Whether the peer aggregates nothing across nodes, which is also its last response when it removes the
     /// component.
     pub(super) fn has_no_rules(&self) -> bool {
-        self.directory.as_ref().is_some_and(|directory| directory.ids.is_empty())
+        self.directory.ids.is_empty()
     }
 }
 
@@ -79,12 +75,12 @@ impl Aggregator {
         };
         let is_owner = |index: usize| self.routes.get(&index).is_some_and(|owner| owner == name);
 
-        let unknown = Peer::default();
-        let peer = self.peers.get(name).unwrap_or(&unknown);
-        let is_poll_due = (self.now - peer.responded_at).abs() >= POLL_INTERVAL;
+        let peer = self.peers.get(name);
+        let directory = peer.map_or(&self.rules.directory, |peer| &peer.directory);
+        let is_poll_due = peer.is_none_or(|peer| (self.now - peer.responded_at).abs() >= POLL_INTERVAL);
 
         (is_poll_due || (0..PARTITIONS).any(is_needed) || self.awaits_confirmation(name))
-            .then(|| self.encode_request(peer, REQUEST_BYTES, is_owner))
+            .then(|| self.encode_request(directory, REQUEST_BYTES, is_owner))
     }
 
     /// Whether a peer could confirm an unwritten window of this node by now, and has not.
@@ -125,14 +121,18 @@ impl Aggregator {
         }
     }
 
-    /// Returns the hash under which a peer accepts the partials of each rule.
-    fn hashes_on(&self, peer: &Peer) -> Vec<u64> {
-        let directory = peer.directory.as_ref().unwrap_or(&self.rules.directory);
+    /// Returns the hash under which a node with this `directory` accepts the partials of each rule.
+    fn hashes_on(&self, directory: &Directory) -> Vec<u64> {
         self.states.iter().map(|state| directory.recipient(state.rule.id)).collect()
     }
 
-    fn encode_request(&self, peer: &Peer, max_bytes: usize, is_included: impl Fn(usize) -> bool) -> Vec<u8> {
-        let mut out = Writer(vec![peer.version as u8]);
+    fn encode_request(
+        &self,
+        directory: &Directory,
+        max_bytes: usize,
+        is_included: impl Fn(usize) -> bool,
+    ) -> Vec<u8> {
+        let mut out = Writer(vec![Version::V2 as u8]);
         out.fixed(self.sender);
 
         encode_announcement(GREETING, self.rules.directory.hash(), &mut out);
@@ -141,7 +141,7 @@ impl Aggregator {
         }
 
         let mut frames = Vec::new();
-        for (state, hash) in self.states.iter().zip(self.hashes_on(peer)) {
+        for (state, hash) in self.states.iter().zip(self.hashes_on(directory)) {
             for (_, outbox) in state.outboxes.iter().enumerate().filter(|(index, _)| is_included(*index)) {
                 frames.extend(outbox.unmerged().map(|frame| (frame, outbox, hash)));
             }
@@ -154,7 +154,7 @@ impl Aggregator {
                 break;
             }
             out.fixed(hash);
-            outbox.encode(frame, &mut out, peer.version);
+            outbox.encode(frame, &mut out);
         }
         out.0
     }
@@ -168,7 +168,7 @@ impl Aggregator {
 
         let merged = self.merge_request(request, now)?;
         self.record_deliveries();
-        Some(self.response_to(&merged).encode(merged.rules.unwrap_or_default()))
+        Some(self.response_to(&merged).encode(merged.rules))
     }
 
     fn merge_request(&mut self, request: &[u8], now: i64) -> Option<MergedRequest> {
@@ -180,20 +180,19 @@ impl Aggregator {
         let used: usize = partitions.map(|partition| partition.output.bytes).sum();
         let free_bytes = Cell::new(self.group_memory.saturating_sub(used));
 
-        let mut merged = MergedRequest { sender, rules: None, partitions: BTreeSet::new() };
+        let greeting = Delivery::decode(&mut input, version, &mut self.member_lists)?;
+        let rules = (greeting.rule == GREETING).then_some(greeting.presumed_mark)?;
+        self.record_announcement(rules, now);
+
+        let mut merged = MergedRequest { sender, rules, partitions: BTreeSet::new() };
         while !input.is_empty() {
             let delivery = Delivery::decode(&mut input, version, &mut self.member_lists)?;
 
-            match delivery.rule {
-                GREETING => {
-                    merged.rules = Some(delivery.presumed_mark);
-                    self.record_announcement(delivery.presumed_mark, now);
-                }
-                DEPARTURE => self.attendance.dismiss(ProcessId(delivery.presumed_mark), now),
-                _ => {
-                    merged.partitions.insert(delivery.partition);
-                    self.merge_delivery(sender, &delivery, &free_bytes, now)?;
-                }
+            if delivery.rule == DEPARTURE {
+                self.attendance.dismiss(ProcessId(delivery.presumed_mark), now);
+            } else {
+                merged.partitions.insert(delivery.partition);
+                self.merge_delivery(sender, &delivery, &free_bytes, now)?;
             }
         }
         Some(merged)
@@ -216,14 +215,13 @@ impl Aggregator {
             }
         }
 
-        let status = request.rules.map(|_| PeerStatus {
-            is_aggregating: self.has_input && !self.participation.is_excluded(),
+        let status = PeerStatus {
             directory: self.rules.directory.clone(),
             retired: Ending::retired_rules(&self.rules.endings(), self.now),
             lost_until: self.discarded_until,
             delivered: self.delivered,
             duplicates,
-        });
+        };
         Response { status, held: self.held.iter().map(|index| 1_u64 << index).sum(), progress }
     }
 
@@ -235,22 +233,13 @@ impl Aggregator {
         }
 
         let Some(response) = response.and_then(|bytes| Response::decode(bytes, &self.rules.directory)) else {
-            // The peer may have been rolled back.
-            self.peers.entry(name.to_owned()).and_modify(|peer| peer.version = Version::V1);
             return;
         };
 
-        let mut peer = Peer { version: response.version(), responded_at: self.now, ..Peer::default() };
-        if let Some(status) = &response.status {
-            self.apply_status(name, status);
-            peer.directory = Some(status.directory.clone());
-        } else {
-            // 1.0.0 cannot confirm its deliveries, so it must suffice that it is reachable.
-            self.attendance.confirm(name, [self.now; PARTITIONS]);
-            self.replacement.old_peers_until = self.now + MIN_RETENTION;
-        }
+        self.apply_status(name, &response.status);
 
-        let hashes = self.hashes_on(&peer);
+        let peer = Peer { directory: response.status.directory.clone(), responded_at: self.now };
+        let hashes = self.hashes_on(&peer.directory);
         self.peers.insert(name.to_owned(), peer);
 
         for index in (0..PARTITIONS).filter(|index| response.held & (1_u64 << index) != 0) {
@@ -281,7 +270,7 @@ impl Aggregator {
     pub fn handle_absence(&mut self, name: &str) {
         self.handle_response(name, None);
 
-        let peer = Peer { directory: Some(Directory::default()), responded_at: self.now, ..Peer::default() };
+        let peer = Peer { directory: Directory::default(), responded_at: self.now };
         self.peers.insert(name.to_owned(), peer);
     }
 
@@ -327,18 +316,16 @@ impl Aggregator {
 
     /// Delivers the frames for this node's own partitions.
     pub(super) fn exchange_locally(&mut self, now: i64) {
-        let local = Peer { version: Version::V2, ..Peer::default() };
-        let hashes = self.hashes_on(&local);
+        let hashes = self.hashes_on(&self.rules.directory);
 
         while self.pending_bytes() > 0 {
-            let request =
-                self.encode_request(&local, LOCAL_REQUEST_BYTES, |index| self.held.contains(&index));
+            let request = self.encode_request(&self.rules.directory, LOCAL_REQUEST_BYTES, |index| {
+                self.held.contains(&index)
+            });
             let Some(merged) = self.merge_request(&request, now) else { return };
 
             let response = self.response_to(&merged);
-            if let Some(status) = &response.status {
-                self.isolate(&status.duplicates);
-            }
+            self.isolate(&response.status.duplicates);
 
             for index in self.held.clone() {
                 self.acknowledge(index, &response, &hashes);

@@ -1,7 +1,7 @@
 //! Merges each received frame once, into the partitions of the rules that have its groups.
 //!
 //! The sender may divide an output between [siblings](crate::siblings) differently than this node. Any of
-//! them therefore accepts a frame, and all record it in their marks. 1.0.0 has separate marks for each rule.
+//! them therefore accepts a frame, and all record it in their marks.
 
 use std::cell::Cell;
 
@@ -14,7 +14,6 @@ use crate::rule::Rule;
 
 /// The frames of one rule and partition in a request.
 pub(super) struct Delivery<'a> {
-    version: Version,
     pub(super) rule: u64,
     pub(super) partition: usize,
     pub(super) presumed_mark: u64,
@@ -24,7 +23,6 @@ pub(super) struct Delivery<'a> {
 impl<'a> Delivery<'a> {
     pub(super) fn decode(input: &mut Reader<'a>, version: Version, lists: &mut SharedLists) -> Option<Self> {
         let mut delivery = Self {
-            version,
             rule: input.fixed()?,
             partition: input.partition()?,
             presumed_mark: input.varint()?,
@@ -54,11 +52,10 @@ impl Aggregator {
     ) -> Option<()> {
         let index = delivery.partition;
         let siblings = self.siblings_of(delivery.rule);
-        let marked =
-            &siblings[..if delivery.version == Version::V1 { siblings.len().min(1) } else { siblings.len() }];
 
         // If earlier frames were lost with a previous owner, the response makes the sender repeat them.
-        let marks = marked.iter().filter_map(|position| Some(self.partition(*position, index)?.mark(sender)));
+        let marks =
+            siblings.iter().filter_map(|position| Some(self.partition(*position, index)?.mark(sender)));
         let Some(mut mark) = marks.max().filter(|mark| *mark >= delivery.presumed_mark) else {
             return Some(());
         };
@@ -72,7 +69,7 @@ impl Aggregator {
                 mark = frame.sequence;
             }
 
-            for position in marked {
+            for position in &siblings {
                 self.states[*position].partitions.get_mut(&index)?.set_mark(sender, mark, now);
             }
         }

@@ -1,7 +1,7 @@
 //! The response to a request with partials.
 //!
-//! Version 1 is a bit set of the partitions that the node holds and then, for each of them and each rule, the
-//! sender's mark and the last written window. Version 2 starts with a [`PeerStatus`].
+//! It has the byte of version 2, a [`PeerStatus`], a bit set of the partitions that the node holds and then,
+//! for each of them and each rule, the sender's mark and the last written window.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +10,8 @@ use crate::attendance::DeliveryTimes;
 use crate::codec::{Reader, Version, Writer};
 use crate::directory::Directory;
 
-/// The encoding of [`PeerStatus::is_aggregating`] if it is set.
-const AGGREGATING: u8 = 2;
-
 /// What a node reports about itself.
 pub(super) struct PeerStatus {
-    /// Only 1.1.0 uses this: a node that has missed voters resumes when a peer aggregates.
-    pub(super) is_aggregating: bool,
     pub(super) directory: Directory,
     /// Its previous rules, as far as results may still include their series.
     pub(super) retired: Directory,
@@ -30,7 +25,7 @@ pub(super) struct PeerStatus {
 impl PeerStatus {
     /// Includes the rules unless their hash is `recipients_rules`.
     fn encode(&self, recipients_rules: u64, out: &mut Writer) {
-        out.0.push(if self.is_aggregating { AGGREGATING } else { 0 });
+        out.0.push(0); // unused
 
         let hash = self.directory.hash();
         out.fixed(hash);
@@ -48,7 +43,7 @@ impl PeerStatus {
     }
 
     fn decode(input: &mut Reader<'_>, own: &Directory) -> Option<Self> {
-        let is_aggregating = input.byte()? == AGGREGATING;
+        input.byte()?; // unused
 
         let hash = input.fixed()?;
         let directory = if input.flag()? {
@@ -65,7 +60,7 @@ impl PeerStatus {
         }
 
         let duplicates = (0..input.count()?).map(|_| input.fixed()).collect::<Option<_>>()?;
-        Some(Self { is_aggregating, directory, retired, lost_until, delivered, duplicates })
+        Some(Self { directory, retired, lost_until, delivered, duplicates })
     }
 }
 
@@ -79,8 +74,7 @@ pub(super) struct Progress {
 }
 
 pub(super) struct Response {
-    /// `None` to or from 1.0.0.
-    pub(super) status: Option<PeerStatus>,
+    pub(super) status: PeerStatus,
     /// One bit for each partition that the node holds.
     pub(super) held: u64,
     /// By rule hash and partition.
@@ -88,15 +82,9 @@ pub(super) struct Response {
 }
 
 impl Response {
-    pub(super) fn version(&self) -> Version {
-        if self.status.is_some() { Version::V2 } else { Version::V1 }
-    }
-
     pub(super) fn encode(&self, recipients_rules: u64) -> Vec<u8> {
-        let mut out = Writer(vec![self.version() as u8]);
-        if let Some(status) = &self.status {
-            status.encode(recipients_rules, &mut out);
-        }
+        let mut out = Writer(vec![Version::V2 as u8]);
+        self.status.encode(recipients_rules, &mut out);
 
         out.fixed(self.held);
         for ((rule, partition), progress) in &self.progress {
@@ -110,11 +98,8 @@ impl Response {
 
     /// Also returns `None` if the response refers to rules that this node had before `own`.
     pub(super) fn decode(bytes: &[u8], own: &Directory) -> Option<Self> {
-        let mut input = Reader(bytes);
-        let status = match Version::decode(&mut input)? {
-            Version::V1 => None,
-            Version::V2 => Some(PeerStatus::decode(&mut input, own)?),
-        };
+        let mut input = Reader(bytes.strip_prefix(&[Version::V2 as u8])?);
+        let status = PeerStatus::decode(&mut input, own)?;
 
         let mut response = Self { status, held: input.fixed()?, progress: BTreeMap::new() };
         while !input.is_empty() {

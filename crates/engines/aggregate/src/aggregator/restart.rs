@@ -92,6 +92,6 @@ impl Aggregator {
     /// Whether no aggregator has had the previous scrape of a target, as when a reload adds the component.
     fn has_bypassed(&self, batch: &Batch, slot: Slot) -> bool {
         let source = SourceId { key: batch.source, replica: slot.replica };
-        slot.previous_scrape.is_some() && !self.replacement.may_have_had(source, slot)
+        slot.previous_scrape.is_some() && !self.replacement.has_had(source)
     }
 }

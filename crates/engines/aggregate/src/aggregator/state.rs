@@ -24,7 +24,7 @@ use crate::target::KeySharing;
 
 /// The maximum size of a rule's hash and the length of its state.
 const ENTRY_BYTES: usize = 18;
-/// The rule hash of the entry that lists the [`RuleId`] of each rule. 1.0.0 ignores it as an unknown rule.
+/// The rule hash of the entry that lists the [`RuleId`] of each rule.
 const RULE_IDS: u64 = 0;
 /// The same for the entry of [`Aggregator::attach`].
 const ATTACHMENT: u64 = 1;
@@ -62,7 +62,7 @@ impl Aggregator {
                 let mut input = Reader(listed);
                 std::iter::from_fn(|| RuleId::decode(&mut input)).collect()
             }
-            // 1.0.0 does not list its rules, so only equal ones continue.
+            // A stored state of 1.0.0 does not list its rules, so only equal ones continue.
             None => self.rules.ids(),
         };
 

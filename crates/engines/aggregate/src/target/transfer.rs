@@ -19,7 +19,7 @@ const MAX_ABSENT_BASELINES: usize = 45_000;
 
 impl Target {
     pub(crate) fn encode(&self, out: &mut Writer) {
-        // The last time and the flags are read only by 1.0.0.
+        // The last time and the flags are unused, but part of the stored format.
         out.fixed(self.id);
         for time in [self.seen, self.interval, self.lanes[0].slot, 0] {
             out.time(time);
@@ -67,11 +67,11 @@ impl Target {
         Some(target)
     }
 
-    /// Encodes what 1.0.0 does not have.
+    /// Encodes what a stored state of 1.0.0 lacks.
     pub(crate) fn encode_extension(&self, out: &mut Writer) {
         out.flag(self.observer.is_some());
         self.observer.into_iter().for_each(|observer| observer.encode(out));
-        // Only 1.1.0 uses this time, before which increases do not count.
+        // This time is unused, but part of the stored format.
         out.time(0);
 
         for (window, slot) in self.lanes.iter().map(|lane| lane.closed) {

@@ -29,7 +29,7 @@ impl Updates {
     pub(super) fn record(&mut self, hash: u64, timestamp: i64, now: i64, has_baseline: bool) -> Freshness {
         let update = self.0.entry(hash).or_insert(Update { timestamp: i64::MIN, seen: now });
 
-        // A repeated sample can replace a missing baseline, as after a handover from 1.1.0.
+        // A repeated sample can replace a missing baseline, which a stored state of 1.1.0 can lack.
         let is_new = timestamp > update.timestamp || (timestamp == update.timestamp && !has_baseline);
         *update = Update { timestamp: timestamp.max(update.timestamp), seen: now };
 

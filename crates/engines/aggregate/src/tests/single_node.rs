@@ -137,6 +137,17 @@ fn rule_that_the_owner_lacks_is_reported() {
 }
 
 #[test]
+fn greeting_of_version_1_gets_the_response_of_version_2() {
+    let mut owner = standalone(&[rule(&["max"])]);
+    let mut request = new_aggregator(&[rule(&["max"])], 2, START).request("owner").unwrap();
+    let response = owner.respond(&request, START).unwrap();
+    assert_eq!((request[0], response[0]), (2, 2));
+
+    request[0] = 1;
+    assert_eq!(owner.respond(&request, START), Some(response));
+}
+
+#[test]
 fn histogram_total_survives_a_sum_that_is_not_finite() {
     let mut aggregator = standalone(&[rule(&["total"])]);
     for (target, offset, sum) in [(1, 0, 1.0), (2, 0, 1.0), (1, 1000, f64::NAN), (2, 1000, 4.0)] {
