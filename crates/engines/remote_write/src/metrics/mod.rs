@@ -74,7 +74,7 @@ const TIMESTAMP_GAUGES: [(&str, &str); 3] = [
 ];
 
 /// Gauges with whole numbers; the order is that of the fields of [`EndpointMetrics`].
-const GAUGES: [(&str, &str); 16] = [
+const GAUGES: [(&str, &str); 15] = [
     ("prometheus_remote_storage_shard_capacity", "Minimum queue capacity per shard, in samples."),
     ("prometheus_remote_storage_shards", "Number of shards that send in parallel."),
     ("prometheus_remote_storage_shards_max", "Maximum number of shards."),
@@ -105,7 +105,6 @@ const GAUGES: [(&str, &str); 16] = [
         "collector_remote_write_partitions",
         "Number of separate queues for failing tenants and isolated samples.",
     ),
-    ("collector_remote_write_search_series", "Deprecated: always zero."),
 ];
 
 /// Counters; the order is that of the fields of [`EndpointMetrics`].
@@ -304,7 +303,7 @@ impl Metrics {
             gauges @ ..,
         ] = self.gauges.each_ref().map(|family| family.with_label_values(&label_values));
         let [queue_bytes, disk_bytes, disk_max_bytes, disk_samples, template_bytes, gauges @ ..] = gauges;
-        let [message_version, paused, partitions, _search_series] = gauges;
+        let [message_version, paused, partitions] = gauges;
 
         let [
             bytes,
