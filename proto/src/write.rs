@@ -18,12 +18,14 @@ pub fn varint(mut value: u64, out: &mut Vec<u8>) {
 }
 
 /// How many bytes [`varint`] writes.
+#[inline]
 #[must_use]
 pub const fn varint_len(value: u64) -> usize {
     ((63 - (value | 1).leading_zeros()) / 7 + 1) as usize
 }
 
 /// Zigzag-encodes a `sint32` or `sint64`.
+#[inline]
 #[must_use]
 pub const fn zigzag(value: i64) -> u64 {
     (value << 1 ^ value >> 63) as u64

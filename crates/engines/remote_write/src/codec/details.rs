@@ -10,9 +10,9 @@
 
 use byte_reader::ByteReader;
 use model::{Counts, Details, Exemplar, Histogram, ResetHint, Span};
+use proto::write::{varint, zigzag};
 
 use super::MalformedRecord;
-use crate::encode::put_varint;
 
 /// The flag in a histogram's kind byte that marks float counts.
 const FLOAT: u8 = 4;
@@ -64,8 +64,8 @@ fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {
 
     match &histogram.counts {
         Counts::Integer { count, zero_count, positive, negative } => {
-            put_varint(out, *count);
-            put_varint(out, *zero_count);
+            varint(*count, out);
+            varint(*zero_count, out);
             [positive, negative]
                 .into_iter()
                 .for_each(|deltas| put_list(out, deltas, |out, delta| put_signed(out, *delta)));
@@ -82,7 +82,7 @@ fn put_histogram(out: &mut Vec<u8>, histogram: &Histogram) {
     for spans in [&histogram.positive_spans, &histogram.negative_spans] {
         put_list(out, spans, |out, span| {
             put_signed(out, i64::from(span.offset));
-            put_varint(out, u64::from(span.length));
+            varint(u64::from(span.length), out);
         });
     }
     put_list(out, &histogram.custom_values, |out, bound| put_f64(out, *bound));
@@ -137,7 +137,7 @@ fn read_histogram(input: &mut &[u8]) -> Result<Histogram, MalformedRecord> {
 fn put_rows<T>(out: &mut Vec<u8>, rows: &[(u32, T)], put: impl Fn(&mut Vec<u8>, &T)) {
     let mut previous_row = 0;
     put_list(out, rows, |out, (row, item)| {
-        put_varint(out, u64::from(row.saturating_sub(previous_row)));
+        varint(u64::from(row.saturating_sub(previous_row)), out);
         previous_row = *row;
         put(out, item);
     });
@@ -159,7 +159,7 @@ fn read_rows<'a, T>(
 }
 
 fn put_list<T>(out: &mut Vec<u8>, items: &[T], mut put: impl FnMut(&mut Vec<u8>, &T)) {
-    put_varint(out, items.len() as u64);
+    varint(items.len() as u64, out);
     items.iter().for_each(|item| put(out, item));
 }
 
@@ -168,11 +168,11 @@ fn put_f64(out: &mut Vec<u8>, value: f64) {
 }
 
 fn put_signed(out: &mut Vec<u8>, number: i64) {
-    put_varint(out, ((number << 1) ^ (number >> 63)) as u64);
+    varint(zigzag(number), out);
 }
 
 /// Appends a length-prefixed string.
 pub(super) fn put_text(out: &mut Vec<u8>, text: &str) {
-    put_varint(out, text.len() as u64);
+    varint(text.len() as u64, out);
     out.extend_from_slice(text.as_bytes());
 }

@@ -33,11 +33,11 @@ use std::sync::Arc;
 use byte_reader::ByteReader as _;
 use delivery::MalformedRecord;
 use model::{Batch, Chunk, ChunkBuilder, Layout, Metadata, MetricType};
+use proto::write::varint;
 
 pub use columns::ColumnCodec;
 
 use crate::batch::{Envelope, Labeling};
-use crate::encode::put_varint;
 use crate::tenants::is_valid_tenant;
 use details::put_text;
 
@@ -164,7 +164,7 @@ pub(crate) fn put_chunk(out: &mut Vec<u8>, number: u32, chunk: &Chunk) {
 
 fn put_families(uncompressed: &mut Vec<u8>, chunk: &Chunk) {
     let families = chunk.families();
-    put_varint(uncompressed, families.len() as u64);
+    varint(families.len() as u64, uncompressed);
     for family in families {
         uncompressed.push(TYPES.iter().position(|kind| *kind == family.kind).unwrap_or_default() as u8);
         [&family.family, &family.help, &family.unit]

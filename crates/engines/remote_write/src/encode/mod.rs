@@ -37,7 +37,6 @@ use rows::EncodeScope;
 use symbols::MAX_TEMPLATE_SYMBOLS;
 pub use tally::Tally;
 use template::{FillData, Template, TemplateOptions, TimestampMode, ValueSnapshots};
-pub(crate) use wire::put_varint;
 
 use crate::rules::Relabel;
 

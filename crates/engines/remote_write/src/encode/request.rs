@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use model::Metadata;
+use proto::write::{varint, varint_len};
 
 use super::label_fields::LabelFields;
 use super::symbols::{Mark, SymbolTable};
 use super::tally::Tally;
-use super::wire::{self, put_varint};
+use super::wire;
 use super::{MAX_UNCOMPRESSED_BYTES, Message};
 
 /// The bytes reserved at the start of a request for the uncompressed length, which is far below 2³².
@@ -134,7 +135,7 @@ impl Request {
         scratch.shrink();
 
         let mut prefix = Vec::with_capacity(PREFIX_LEN);
-        put_varint(&mut prefix, self.uncompressed_len() as u64);
+        varint(self.uncompressed_len() as u64, &mut prefix);
         if let Some(symbols) = self.symbols.take() {
             let compressed = scratch.compress(symbols.fields());
             let mut body = Vec::with_capacity(prefix.len() + compressed.len() + self.bytes.len());
@@ -207,7 +208,7 @@ impl Scratch {
             debug_assert!(false, "the buffer is sized with `max_compress_len`");
             return &[];
         };
-        &self.compressed[wire::varint_len(uncompressed.len() as u64)..len]
+        &self.compressed[varint_len(uncompressed.len() as u64)..len]
     }
 
     /// Recompresses a snappy body with zstd. Decompressing it first costs a third as much as the compression.

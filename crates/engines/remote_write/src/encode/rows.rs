@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use model::{CUSTOM_BUCKETS_SCHEMA, Exemplar, Histogram, SeriesRef};
+use proto::write::varint;
 
 use super::request::{RowCounts, Scratch};
 use super::symbols::SymbolTable;
@@ -258,5 +259,5 @@ impl Row<'_> {
 
 /// Appends the symbol indices of `texts`.
 fn put_refs(out: &mut Vec<u8>, symbols: &mut SymbolTable, texts: [&str; 2]) {
-    texts.into_iter().for_each(|text| wire::put_varint(out, u64::from(symbols.intern(text))));
+    texts.into_iter().for_each(|text| varint(u64::from(symbols.intern(text)), out));
 }

@@ -3,6 +3,7 @@
 
 use hashbrown::HashMap;
 use model::{Chunk, SeriesRef};
+use proto::write::varint_len;
 
 use super::Message;
 use super::outgoing::OutgoingLabels;
@@ -101,9 +102,8 @@ impl<'a> TemplateText<'a> {
             LabelEncoding::Labels(_) => None,
             LabelEncoding::StringRefs(_) => v2::start(value.created),
         };
-        let sample_len = wire::SAMPLE_FIXED_LEN
-            + TIMESTAMP_LEN
-            + start.map_or(0, |start| 1 + wire::varint_len(start as u64));
+        let sample_len =
+            wire::SAMPLE_FIXED_LEN + TIMESTAMP_LEN + start.map_or(0, |start| 1 + varint_len(start as u64));
 
         let value_offset = match &mut self.label_encoding {
             LabelEncoding::Labels(labels) => {
@@ -123,7 +123,7 @@ impl<'a> TemplateText<'a> {
 
                 let metadata = string_refs.metadata(series)?;
                 let refs = NUMBER_BYTES * string_refs.refs.len();
-                let header_len = 1 + wire::varint_len(refs as u64);
+                let header_len = 1 + varint_len(refs as u64);
                 put_field_header(
                     &mut self.symbols,
                     v2::SERIES,
@@ -220,7 +220,7 @@ impl Strings {
             StringSource::Owned((self.owned.len() - 1) as u16)
         });
         self.sources.push(source);
-        self.bytes += 1 + wire::varint_len(text.len() as u64) + text.len();
+        self.bytes += 1 + varint_len(text.len() as u64) + text.len();
     }
 
     /// Returns the strings in number order. `chunk` must be the chunk that they came from.

@@ -1,6 +1,7 @@
 //! Tests that `snap` decodes blocks correctly after their placeholders are filled in.
 
 use proptest::prelude::*;
+use proto::write::varint;
 
 use super::*;
 
@@ -50,7 +51,7 @@ fn check_block(text: &[Symbol], mut block: Block) -> usize {
     block.timestamp_bytes.iter().for_each(|&(at, index)| block.elements[at] = stamp(index));
     block.numbers.iter().for_each(|&(at, id)| block.elements[at..at + 2].copy_from_slice(&number(id)));
     let mut whole = Vec::new();
-    super::super::wire::put_varint(&mut whole, text.len() as u64);
+    varint(text.len() as u64, &mut whole);
     whole.extend_from_slice(&block.elements);
     let decoded = snap::raw::Decoder::new().decompress_vec(&whole).unwrap();
     assert_eq!(decoded, (0..text.len()).map(|at| filled(text, at)).collect::<Vec<_>>());

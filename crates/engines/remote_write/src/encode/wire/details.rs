@@ -1,8 +1,9 @@
 //! Encoding of native histograms, which is the same in both versions, and of 1.0 exemplars.
 
 use model::{Counts, Exemplar, Histogram, ResetHint, Span};
+use proto::write::{varint, varint_len, zigzag};
 
-use super::{put_labels, put_message, put_tagged, put_varint};
+use super::{put_labels, put_message, put_tagged};
 
 /// Key of `TimeSeries.exemplars` (field 3, length-delimited) in 1.0.
 const EXEMPLAR: u8 = 0x1a;
@@ -54,7 +55,7 @@ pub(in crate::encode) fn put_exemplar_value(out: &mut Vec<u8>, exemplar: &Exempl
     out.push(EXEMPLAR_VALUE);
     out.extend_from_slice(&exemplar.value.to_le_bytes());
     out.push(EXEMPLAR_TIMESTAMP);
-    put_varint(out, exemplar.timestamp.unwrap_or(timestamp) as u64);
+    varint(exemplar.timestamp.unwrap_or(timestamp) as u64, out);
 }
 
 /// Appends the fields of a `Histogram`. `start` is a field of 2.0 alone.
@@ -105,10 +106,10 @@ pub(in crate::encode) fn put_histogram(
 
 fn put_spans(out: &mut Vec<u8>, key: u32, spans: &[Span]) {
     for span in spans {
-        put_varint(out, u64::from(key));
+        varint(u64::from(key), out);
         let offset = zigzag(i64::from(span.offset));
-        let len = 2 + super::varint_len(offset) + super::varint_len(u64::from(span.length));
-        put_varint(out, len as u64);
+        let len = 2 + varint_len(offset) + varint_len(u64::from(span.length));
+        varint(len as u64, out);
         put_tagged(out, 0x08, offset);
         put_tagged(out, 0x10, u64::from(span.length));
     }
@@ -116,28 +117,23 @@ fn put_spans(out: &mut Vec<u8>, key: u32, spans: &[Span]) {
 
 fn put_deltas(out: &mut Vec<u8>, key: u32, deltas: &[i64]) {
     if !deltas.is_empty() {
-        put_varint(out, u64::from(key));
-        put_varint(out, deltas.iter().map(|&delta| super::varint_len(zigzag(delta))).sum::<usize>() as u64);
-        deltas.iter().for_each(|&delta| put_varint(out, zigzag(delta)));
+        varint(u64::from(key), out);
+        varint(deltas.iter().map(|&delta| varint_len(zigzag(delta))).sum::<usize>() as u64, out);
+        deltas.iter().for_each(|&delta| varint(zigzag(delta), out));
     }
 }
 
 fn put_doubles(out: &mut Vec<u8>, key: u32, values: &[f64]) {
     if !values.is_empty() {
-        put_varint(out, u64::from(key));
-        put_varint(out, size_of_val(values) as u64);
+        varint(u64::from(key), out);
+        varint(size_of_val(values) as u64, out);
         values.iter().for_each(|value| out.extend_from_slice(&value.to_le_bytes()));
     }
 }
 
 fn put_double(out: &mut Vec<u8>, key: u32, value: f64) {
-    put_varint(out, u64::from(key));
+    varint(u64::from(key), out);
     out.extend_from_slice(&value.to_le_bytes());
-}
-
-/// Protobuf's `sint`: small numbers of either sign are short.
-fn zigzag(number: i64) -> u64 {
-    ((number << 1) ^ (number >> 63)) as u64
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ pub(super) use details::{put_exemplar_field, put_histogram_field};
 pub(super) use v2::put_symbol;
 
 use model::Metadata;
+use proto::write::{varint, varint_len};
 
 /// Key of `WriteRequest.timeseries` (field 1, length-delimited).
 pub(super) const SERIES: u8 = 0x0a;
@@ -46,20 +47,6 @@ pub(super) fn timestamp_varint(timestamp: i64) -> [u8; TIMESTAMP_LEN] {
     varint
 }
 
-/// Appends `value` as a varint.
-pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-/// Returns the size of `value` as a varint.
-pub(super) fn varint_len(value: u64) -> usize {
-    (64 - (value | 1).leading_zeros() as usize).div_ceil(7)
-}
-
 /// Appends a `TimeSeries.labels` field of 1.0.
 #[inline]
 pub(super) fn put_label(out: &mut Vec<u8>, name: &str, value: &str) {
@@ -77,7 +64,7 @@ pub(super) fn put_label(out: &mut Vec<u8>, name: &str, value: &str) {
 
 fn put_long_label(out: &mut Vec<u8>, name: &str, value: &str) {
     out.push(LABEL);
-    put_varint(out, (field_len(name) + field_len(value)) as u64);
+    varint((field_len(name) + field_len(value)) as u64, out);
     put_text(out, LABEL_NAME, name);
     put_text(out, LABEL_VALUE, value);
 }
@@ -92,12 +79,12 @@ pub(super) fn put_labels<'a>(out: &mut Vec<u8>, pairs: impl Iterator<Item = (&'a
 pub(super) fn put_series(out: &mut Vec<u8>, labels: &[u8], value: f64, timestamp: i64) {
     let sample = SAMPLE_FIXED_LEN + varint_len(timestamp as u64);
     out.push(SERIES);
-    put_varint(out, (labels.len() + 2 + sample) as u64);
+    varint((labels.len() + 2 + sample) as u64, out);
     out.extend_from_slice(labels);
     out.extend_from_slice(&[SAMPLE, sample as u8, VALUE]);
     out.extend_from_slice(&value.to_le_bytes());
     out.push(TIMESTAMP);
-    put_varint(out, timestamp as u64); // int64: negative numbers are two's complement in ten bytes
+    varint(timestamp as u64, out); // int64: negative numbers are two's complement in ten bytes
 }
 
 /// Appends a whole `WriteRequest.metadata` field.
@@ -139,8 +126,8 @@ fn put_message(out: &mut Vec<u8>, key: u8, put: impl FnOnce(&mut Vec<u8>)) {
 
 /// Appends a key and a varint.
 fn put_tagged(out: &mut Vec<u8>, key: u32, value: u64) {
-    put_varint(out, u64::from(key));
-    put_varint(out, value);
+    varint(u64::from(key), out);
+    varint(value, out);
 }
 
 fn field_len(text: &str) -> usize {
@@ -149,7 +136,7 @@ fn field_len(text: &str) -> usize {
 
 fn put_text(out: &mut Vec<u8>, key: u8, text: &str) {
     out.push(key);
-    put_varint(out, text.len() as u64);
+    varint(text.len() as u64, out);
     out.extend_from_slice(text.as_bytes());
 }
 
@@ -161,24 +148,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn varint_len_matches_encoded_length() {
-        for value in
-            [0, 1, 127, 128, 16_383, 16_384, u64::from(u32::MAX), 1 << 35, (1 << 42) - 1, 1 << 42, u64::MAX]
-        {
-            let mut out = Vec::new();
-            put_varint(&mut out, value);
-            assert_eq!(out.len(), varint_len(value), "{value}");
-            assert_eq!(prost::encoding::decode_varint(&mut &out[..]).unwrap(), value);
-        }
-    }
-
-    #[test]
     fn messages_of_any_length_are_length_prefixed() {
         for len in [0, 1, 127, 128, 16_383, 16_384, 70_000] {
             let mut out = vec![9];
             put_message(&mut out, 0x0a, |out| out.extend(std::iter::repeat_n(b'x', len)));
             let mut expected = vec![9, 0x0a];
-            put_varint(&mut expected, len as u64);
+            varint(len as u64, &mut expected);
             expected.extend(std::iter::repeat_n(b'x', len));
             assert_eq!(out, expected);
         }
@@ -189,9 +164,9 @@ mod tests {
         for timestamp in
             [TIMESTAMP_RANGE.start, TIMESTAMP_RANGE.start + 1, 1_763_637_480_123, TIMESTAMP_RANGE.end - 1]
         {
-            let mut varint = Vec::new();
-            put_varint(&mut varint, timestamp as u64);
-            assert_eq!(varint, timestamp_varint(timestamp));
+            let mut expected = Vec::new();
+            varint(timestamp as u64, &mut expected);
+            assert_eq!(timestamp_varint(timestamp), expected[..]);
         }
         assert_eq!(varint_len(TIMESTAMP_RANGE.end as u64), TIMESTAMP_LEN + 1);
         assert_eq!(varint_len(TIMESTAMP_RANGE.start as u64 - 1), TIMESTAMP_LEN - 1);

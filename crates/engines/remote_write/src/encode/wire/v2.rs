@@ -2,9 +2,10 @@
 //! from `proto/prometheus/write_v2.proto`.
 
 use model::{Exemplar, Histogram, MetricType};
+use proto::write::varint;
 
 use super::details::{put_exemplar_value, put_histogram};
-use super::{put_message, put_tagged, put_text, put_varint};
+use super::{put_message, put_tagged, put_text};
 
 /// Key of `Request.symbols` (field 4, length-delimited).
 const SYMBOL: u8 = 0x22;
@@ -62,7 +63,7 @@ pub(in crate::encode) fn put_series(
 fn put_refs(out: &mut Vec<u8>, refs: &[u8]) {
     if !refs.is_empty() {
         out.push(REFS);
-        put_varint(out, refs.len() as u64);
+        varint(refs.len() as u64, out);
         out.extend_from_slice(refs);
     }
 }
