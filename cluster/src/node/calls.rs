@@ -85,6 +85,20 @@ impl PeerCalls {
         self.clone().ask_encoded::<C>(node.to_owned(), scoped_kind(call), C::Request::encode(request))
     }
 
+    /// Like [`Self::ask`], with one future for each of `nodes`. The request is encoded only once.
+    pub fn ask_each<C: PeerCall>(
+        &self,
+        call: &C,
+        nodes: &[&str],
+        request: &RequestOf<C>,
+    ) -> Vec<impl Future<Output = Result<ResponseOf<C>, PeerError>> + Send + use<C>> {
+        let kind = scoped_kind(call);
+        let body = C::Request::encode(request);
+
+        let ask = |node: &&str| self.clone().ask_encoded::<C>((*node).to_owned(), kind.clone(), body.clone());
+        nodes.iter().map(ask).collect()
+    }
+
     /// Like [`Self::ask`], for all other live nodes at once. Returns the results by node name.
     pub fn ask_others<C: PeerCall>(
         &self,

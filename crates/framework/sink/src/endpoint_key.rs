@@ -1,7 +1,6 @@
 //! Finds the endpoint of another node that corresponds to one of this node, also during a rollout that
 //! changes it.
 
-use bytes::Bytes;
 use http::HeaderValue;
 use model::Labels;
 
@@ -91,17 +90,6 @@ impl EndpointKey {
     #[must_use]
     pub const fn from_hashes([identity, without_name, without_tenant]: [u64; 3]) -> Self {
         Self { identity, without_name, without_tenant }
-    }
-
-    /// Encodes the hashes of each key, little-endian.
-    pub(crate) fn encode_list(keys: &[Self]) -> Bytes {
-        keys.iter().flat_map(|key| key.to_hashes()).flat_map(u64::to_le_bytes).collect()
-    }
-
-    pub(crate) fn decode_list(body: &[u8]) -> Vec<Self> {
-        let (numbers, _) = body.as_chunks::<8>();
-        let (keys, _) = numbers.as_chunks();
-        keys.iter().map(|hashes| Self::from_hashes(hashes.map(u64::from_le_bytes))).collect()
     }
 }
 

@@ -3,16 +3,12 @@
 //! In a cluster, a node queries AWS only while its exporter is being scraped, so only the target's owner
 //! incurs costs. The owner sends each result to its peers. A new owner serves that copy until its own first
 //! query is complete, which keeps the series from going stale.
-//!
-//! The peer request `cloudwatch.result <instance>` either carries a copy or is empty, in which case the
-//! response carries one. A copy is its age in milliseconds (big-endian u64) and the text exposition.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
-use cluster::Cluster;
-use futures_util::future::join_all;
+use cluster::{Body, Cluster, Malformed, PeerCall};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, timeout_at};
@@ -26,34 +22,79 @@ pub(super) enum LatestResult<T> {
     Copy(Arc<str>),
 }
 
+/// Carries a copy, or else requests one.
+struct ShareResult {
+    instance: String,
+}
+
+impl PeerCall for ShareResult {
+    const KIND: &str = "cloudwatch.result";
+    type Request = OptionalCopy;
+    type Response = OptionalCopy;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.instance.clone())
+    }
+}
+
+/// A result on its way to another node.
+struct ResultCopy {
+    age: Duration,
+    text: Arc<str>,
+}
+
+/// The age in milliseconds (big-endian u64) and the text exposition, or an empty body.
+struct OptionalCopy;
+
+impl Body for OptionalCopy {
+    type Value = Option<ResultCopy>;
+
+    fn encode(copy: &Self::Value) -> Result<Bytes, Malformed> {
+        let Some(ResultCopy { age, text }) = copy else { return Ok(Bytes::new()) };
+        Ok([&(age.as_millis() as u64).to_be_bytes(), text.as_bytes()].concat().into())
+    }
+
+    fn decode(mut body: Bytes) -> Result<Self::Value, Malformed> {
+        if body.is_empty() {
+            return Ok(None);
+        }
+
+        let age = Duration::from_millis(body.try_get_u64().map_err(Malformed::new)?);
+        Ok(Some(ResultCopy { age, text: str::from_utf8(&body).map_err(Malformed::new)?.into() }))
+    }
+}
+
 /// The newest result of any node in the text format, with the time at which it was complete.
 #[derive(Default)]
 struct SharedCopy(Mutex<Option<(Instant, Arc<str>)>>);
 
 impl SharedCopy {
-    fn encode(&self) -> Bytes {
-        let Some((completed_at, text)) = self.0.lock().clone() else { return Bytes::new() };
-        [&(completed_at.elapsed().as_millis() as u64).to_be_bytes(), text.as_bytes()].concat().into()
+    fn get(&self) -> Option<ResultCopy> {
+        let (completed_at, text) = self.0.lock().clone()?;
+        Some(ResultCopy { age: completed_at.elapsed(), text })
     }
 
-    /// Stores an encoded copy if it is valid and newer.
-    fn accept(&self, mut encoded: &[u8]) -> Option<()> {
-        let completed_at = Instant::now().checked_sub(Duration::from_millis(encoded.try_get_u64().ok()?))?;
-        let text = str::from_utf8(encoded).ok()?;
+    /// Stores a copy if it is newer.
+    fn accept(&self, ResultCopy { age, text }: ResultCopy) {
+        let Some(completed_at) = Instant::now().checked_sub(age) else { return };
+
         let mut copy = self.0.lock();
-        if copy.as_ref().is_some_and(|(stored_at, _)| *stored_at >= completed_at) {
-            return None;
+        if copy.as_ref().is_none_or(|(stored_at, _)| *stored_at < completed_at) {
+            *copy = Some((completed_at, text));
         }
-        *copy = Some((completed_at, text.into()));
-        Some(())
+    }
+
+    fn respond(&self, request: Option<ResultCopy>) -> Option<ResultCopy> {
+        let Some(copy) = request else { return self.get() };
+        self.accept(copy);
+        None
     }
 }
 
 /// The background query loop and its latest result.
 pub(super) struct Decoupled<T> {
     interval: Duration,
-    /// The cluster and the request kind.
-    cluster: Option<(Cluster, String)>,
+    cluster: Option<(Cluster, ShareResult)>,
     scraped: Notify,
     own: watch::Sender<Option<(Instant, Arc<T>)>>,
     copy: Arc<SharedCopy>,
@@ -63,15 +104,11 @@ impl<T: Default> Decoupled<T> {
     /// `instance` identifies the exporter's arguments.
     pub(super) fn new(interval: Duration, cluster: Option<Cluster>, instance: &str) -> Self {
         let copy = Arc::new(SharedCopy::default());
-        let cluster = cluster.map(|cluster| (cluster, format!("cloudwatch.result {instance}")));
-        if let Some((cluster, kind)) = &cluster {
+        let cluster = cluster.map(|cluster| (cluster, ShareResult { instance: instance.to_owned() }));
+        if let Some((cluster, call)) = &cluster {
             let copy = Arc::downgrade(&copy);
-            cluster.on_request(kind, move |body: Bytes| {
-                let response = copy.upgrade().map(|copy| {
-                    copy.accept(&body);
-                    if body.is_empty() { copy.encode() } else { Bytes::new() }
-                });
-                async move { Ok(response.unwrap_or_default()) }
+            cluster.calls().serve(call, move |request| {
+                std::future::ready(Ok(copy.upgrade().and_then(|copy| copy.respond(request))))
             });
         }
         Self { interval, cluster, scraped: Notify::new(), own: watch::Sender::new(None), copy }
@@ -126,15 +163,13 @@ impl<T: Default> Decoupled<T> {
 
     /// A peer that misses the copy can still fetch it.
     async fn send_copy(&self) {
-        let Some((cluster, kind)) = &self.cluster else { return };
-        let (peers, copy) = (cluster.peers(), self.copy.encode());
-        let others = peers.iter().filter(|peer| !peer.is_self);
-        join_all(others.map(|peer| cluster.request(&peer.name, kind, copy.clone()))).await;
+        let Some((cluster, call)) = &self.cluster else { return };
+        cluster.calls().ask_others(call, &self.copy.get()).await;
     }
 
     /// A recent copy: the stored one, or else that of the first peer that has one.
     async fn fetch_copy(&self) -> Option<Arc<str>> {
-        let (cluster, kind) = self.cluster.as_ref()?;
+        let (cluster, call) = self.cluster.as_ref()?;
         let recent = || {
             self.copy
                 .0
@@ -148,8 +183,8 @@ impl<T: Default> Decoupled<T> {
             if recent().is_some() {
                 break;
             }
-            if let Ok(response) = cluster.request(&peer.name, kind, Bytes::new()).await {
-                self.copy.accept(&response);
+            if let Ok(Some(copy)) = cluster.calls().ask(call, &peer.name, &None).await {
+                self.copy.accept(copy);
             }
         }
         recent()

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::ownership::Name;
-use cluster::{Cluster, NOT_CLUSTERED, Peer, State};
+use cluster::{Cluster, Peer, Rejection, State};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep_until};
 use super::Routed;
 use super::forwarder::{Mode, Shared};
 use super::links::{Failure, Link, RequestId};
-use super::message::{Message, MessageError, MovedState as _, Record, Response};
+use super::message::{Forward, Message, MessageError, MovedState as _, Record, Response};
 use super::routes::Routes;
 
 /// The time between receiving data of another owner and moving it. By then, the nodes usually agree.
@@ -50,7 +50,7 @@ struct InFlight<S> {
 
 pub(super) struct Driver<T: Routed> {
     shared: Arc<Shared<T>>,
-    request_kind: Arc<str>,
+    call: Forward,
     incoming: mpsc::Receiver<Incoming>,
     /// The members and the mode from which the links were derived.
     members: Arc<Vec<Peer>>,
@@ -66,12 +66,12 @@ pub(super) struct Driver<T: Routed> {
 impl<T: Routed> Driver<T> {
     /// Starts to accept the messages of peers.
     pub fn new(shared: Arc<Shared<T>>) -> Self {
-        let request_kind: Arc<str> = format!("otelcol.forward {}", shared.component_id).into();
-        let incoming = listen(&shared.cluster, &request_kind);
+        let call = Forward { component: shared.component_id.to_string() };
+        let incoming = listen(&shared.cluster, &call);
 
         Self {
             shared,
-            request_kind,
+            call,
             incoming,
             members: Arc::default(),
             mode: Mode::Disabled,
@@ -255,14 +255,12 @@ impl<T: Routed> Driver<T> {
     }
 
     fn send(&mut self, id: RequestId, peer: Name, message: Message<T::Moved>) {
-        let body = message.encode();
-        let cluster = self.shared.cluster.clone();
-        let (kind, name) = (self.request_kind.clone(), peer.clone());
+        let response = message.encode().map(|body| self.shared.cluster.calls().ask(&self.call, &peer, &body));
 
         self.in_flight.insert(id, InFlight { peer, records: message.records, sent_at: Instant::now() });
         self.responses.push(Box::pin(async move {
-            match body {
-                Ok(body) => (id, Failure::check(cluster.request(&name, &kind, body).await)),
+            match response {
+                Ok(response) => (id, Failure::check(response.await)),
                 Err(error) => (id, Err(Failure::Transport(error.to_string()))),
             }
         }));
@@ -377,20 +375,20 @@ fn is_eligible(peer: &Peer) -> bool {
 }
 
 /// Registers a handler that only passes messages on, because it runs on the thread that sends heartbeats.
-fn listen(cluster: &Cluster, request_kind: &str) -> mpsc::Receiver<Incoming> {
+fn listen(cluster: &Cluster, call: &Forward) -> mpsc::Receiver<Incoming> {
     let (sender, incoming) = mpsc::channel(MAX_INCOMING);
 
-    cluster.on_request(request_kind, move |body| {
+    cluster.calls().serve(call, move |body| {
         let (reply, response) = oneshot::channel();
         let is_full =
             matches!(sender.try_send(Incoming { body, reply }), Err(mpsc::error::TrySendError::Full(_)));
 
         async move {
             match response.await {
-                Ok(Ok(response)) => Ok(response.encode()),
-                Err(_) if is_full => Ok(Response::Full.encode()),
+                Ok(Ok(response)) => Ok(response),
+                Err(_) if is_full => Ok(Response::Full),
                 // The driver has ended if it dropped the message.
-                Ok(Err(NotClustered)) | Err(_) => Err(NOT_CLUSTERED.to_owned()),
+                Ok(Err(NotClustered)) | Err(_) => Err(Rejection::not_clustered()),
             }
         }
     });

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use cluster::{RejectionKind, RequestError};
+use cluster::{PeerError, RejectionKind};
 use tokio::time::Instant;
 
 use super::message::Response;
@@ -40,19 +40,16 @@ pub(super) enum Failure {
 
 impl Failure {
     /// Interprets the result of a request.
-    pub fn check(result: Result<bytes::Bytes, RequestError>) -> Result<(), Self> {
-        let body = result.map_err(|error| match error.rejection_kind() {
-            Some(RejectionKind::NoHandler | RejectionKind::LegacyNoHandler | RejectionKind::NotClustered) => {
-                Self::Absent
-            }
-            Some(RejectionKind::Other) | None => Self::Transport(error.to_string()),
+    pub fn check(result: Result<Response, PeerError>) -> Result<(), Self> {
+        let response = result.map_err(|error| match error.rejection_kind() {
+            Some(RejectionKind::NoHandler | RejectionKind::NotClustered) => Self::Absent,
+            _ => Self::Transport(error.to_string()),
         })?;
 
-        match Response::decode(&body) {
-            Some(Response::Accepted) => Ok(()),
-            Some(Response::Full) => Err(Self::Full),
-            Some(Response::Malformed) => Err(Self::Unreadable),
-            None => Err(Self::Transport("the response is malformed".to_owned())),
+        match response {
+            Response::Accepted => Ok(()),
+            Response::Full => Err(Self::Full),
+            Response::Malformed => Err(Self::Unreadable),
         }
     }
 

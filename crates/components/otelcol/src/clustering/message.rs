@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use byte_reader::{ByteReader as _, ReadError};
 use bytes::Bytes;
+use cluster::{Body, Malformed, PeerCall};
 use net::{BodyEncoding, DecompressError};
 use otlp::{Kind, NameValuePairs, Origin, Part, Telemetry};
 use proto::write::varint;
@@ -98,6 +99,22 @@ impl<S: MovedState> Record<S> {
     }
 }
 
+/// Sends an encoded [`Message`]. The driver decodes it only if the component has capacity, and a failure to
+/// do so is a [`Response`].
+pub(super) struct Forward {
+    pub component: String,
+}
+
+impl PeerCall for Forward {
+    const KIND: &str = "otelcol.forward";
+    type Request = Bytes;
+    type Response = Response;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.component.clone())
+    }
+}
+
 /// A request. Without records, it is a probe.
 pub(super) struct Message<S> {
     /// Whether the sender has routed input while the receiver was outside its ring.
@@ -181,13 +198,18 @@ pub(super) enum Response {
     Malformed = 2,
 }
 
-impl Response {
-    pub fn encode(self) -> Bytes {
-        Bytes::from(vec![self as u8])
+impl Body for Response {
+    type Value = Self;
+
+    fn encode(response: &Self) -> Result<Bytes, Malformed> {
+        Ok(Bytes::from(vec![*response as u8]))
     }
 
-    pub fn decode(body: &[u8]) -> Option<Self> {
-        [Self::Accepted, Self::Full, Self::Malformed].into_iter().find(|response| body == [*response as u8])
+    fn decode(body: Bytes) -> Result<Self, Malformed> {
+        let mut responses = [Self::Accepted, Self::Full, Self::Malformed].into_iter();
+        responses
+            .find(|response| body[..] == [*response as u8])
+            .ok_or_else(|| Malformed::new("the response is malformed"))
     }
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Value as Json, json};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
-use super::message::{Message, MessageError, Record, Response, read_records, write_records};
+use super::message::{Forward, Message, MessageError, Record, Response, read_records, write_records};
 use super::routes::Routes;
 use super::*;
 use crate::connector::servicegraph::ServiceGraph;
@@ -25,11 +25,14 @@ use crate::processor::tail_sampling::TailSampling;
 
 const ENABLED: &str = "clustering { enabled = true }";
 const SAMPLE_ALL: &str = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
-const REQUEST_KIND: &str = "otelcol.forward x";
 const SECOND: Duration = Duration::from_secs(1);
 /// Long enough for nodes to find each other, and for state to move.
 const SETTLE: Duration = Duration::from_secs(3);
 const TENANT_HEADER: &str = "x-scope-orgid";
+
+fn forward() -> Forward {
+    Forward { component: "x".to_owned() }
+}
 
 /// An exporter that forwards the tenant header.
 #[derive(Clone)]
@@ -302,8 +305,9 @@ async fn malformed_request_is_rejected_and_node_without_the_block_has_no_handler
     let plain = Node::<TailSampling>::start(&network, 2, SAMPLE_ALL);
     sleep(SETTLE).await;
 
-    let response = plain.cluster.request("node-1", REQUEST_KIND, Bytes::from_static(b"\x01\0\x05junk")).await;
-    assert_eq!(response, Ok(Response::Malformed.encode()));
+    let response =
+        plain.cluster.calls().ask(&forward(), "node-1", &Bytes::from_static(b"\x01\0\x05junk")).await;
+    assert_eq!(response, Ok(Response::Malformed));
 
     plain.send(spans(0..20, 1));
     clustered.send(spans(0..30, 1));
@@ -348,7 +352,7 @@ async fn trace_that_reaches_the_wrong_node_moves_to_its_owner() {
 
     let records = spans(0..40, 1).into_parts().into_iter().map(Record::<Infallible>::Input).collect();
     let body = Message { has_bypassed: false, records }.encode().unwrap();
-    nodes[0].cluster.request("node-2", REQUEST_KIND, body).await.unwrap();
+    nodes[0].cluster.calls().ask(&forward(), "node-2", &body).await.unwrap();
     sleep(SETTLE).await;
     nodes[0].send(spans(0..40, 1));
     sleep(31 * SECOND).await;
@@ -395,7 +399,7 @@ async fn traces_for_a_silent_peer_are_decided_early_at_the_deadline() {
     let silent = sampler(&network, 2);
     sleep(SETTLE).await;
 
-    silent.cluster.on_request(REQUEST_KIND, |_| std::future::pending());
+    silent.cluster.calls().serve(&forward(), |_| std::future::pending());
     leaving.send(spans(0..40, 1));
     leaving.cluster.set_exit_deadline(tokio::time::Instant::now() + 4 * SECOND);
     leaving.stop().await;

@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::record::Record;
+use super::record::{self, Record};
 use super::{Admissions, Destination, restore_all, time_between_copies};
 use crate::state_file::StateFile;
 
@@ -127,9 +127,7 @@ async fn store(
     let encoded = attribution::spawn_blocking(move || {
         let records = admissions.map(|admissions| admissions.records(Destination::Disk)).unwrap_or_default();
 
-        let mut state = Vec::new();
-        records.iter().for_each(|record| record.encode(&mut state));
-        (Content::of(&records), state)
+        (Content::of(&records), record::encode(&records))
     });
     let Ok((content, state)) = encoded.await else { return (stored, RETRY_INTERVAL) };
 

@@ -5,14 +5,14 @@
 //! is in seconds. A count of 0 deletes the copy.
 //!
 //! Most pieces rarely change, so each is first announced without its content. That renews it if the peer has
-//! it. Otherwise, the response is [`MISSING`].
+//! it. Otherwise, the response is [`PieceStatus::Missing`].
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use cluster::{Cluster, RequestError};
+use cluster::{Body, Cluster, Malformed, PeerCall, PeerError};
 use component::{Setup, StateCharge, StateLimit};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -30,8 +30,67 @@ const MIN_COPY_INTERVAL: Duration = Duration::from_secs(1);
 const GRACE_PERIOD: Duration = Duration::from_secs(30);
 /// The copies and the admitted series of a component may use the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 8;
-/// The response of a peer that needs the content of a piece. Other responses are empty.
-const MISSING: Bytes = Bytes::from_static(&[1]);
+
+/// A request that carries the pieces of one kind of copy.
+pub(crate) trait CopyCall:
+    PeerCall<Request = PieceRequest, Response = PieceStatus> + Clone + Send + Sync
+{
+}
+
+impl<C: PeerCall<Request = PieceRequest, Response = PieceStatus> + Clone + Send + Sync> CopyCall for C {}
+
+/// Announces or delivers a piece.
+pub(crate) struct PieceRequest {
+    sender: String,
+    header: Header,
+    /// Empty in an announcement.
+    content: Bytes,
+}
+
+impl Body for PieceRequest {
+    type Value = Self;
+
+    fn encode(request: &Self) -> Result<Bytes, Malformed> {
+        let mut body = Vec::new();
+        put_field(&mut body, request.sender.as_bytes());
+        request.header.encode(&mut body);
+        body.put_slice(&request.content);
+        Ok(body.into())
+    }
+
+    fn decode(body: Bytes) -> Result<Self, Malformed> {
+        let malformed = || Malformed::new("malformed piece of a copy");
+        let (name, mut rest) = split_field(&body).ok_or_else(malformed)?;
+        let sender = str::from_utf8(name).map_err(Malformed::new)?.to_owned();
+        let header = Header::decode(&mut rest).ok_or_else(malformed)?;
+
+        Ok(Self { sender, header, content: body.slice_ref(rest) })
+    }
+}
+
+/// The response to a [`PieceRequest`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PieceStatus {
+    /// An empty body.
+    Applied,
+    /// The byte 1: the peer needs the content.
+    Missing,
+}
+
+impl Body for PieceStatus {
+    type Value = Self;
+
+    fn encode(status: &Self) -> Result<Bytes, Malformed> {
+        Ok(Bytes::from_static(match status {
+            Self::Applied => &[],
+            Self::Missing => &[1],
+        }))
+    }
+
+    fn decode(body: Bytes) -> Result<Self, Malformed> {
+        Ok(if body[..] == [1] { Self::Missing } else { Self::Applied })
+    }
+}
 
 /// The fields of a request that describe its piece.
 #[derive(Clone, Copy, Default)]
@@ -71,9 +130,9 @@ struct Piece {
 }
 
 /// The copies of one kind that this node holds. It accepts them until this is dropped.
-pub(crate) struct Copies {
+pub(crate) struct Copies<C> {
     cluster: Cluster,
-    kind: String,
+    call: C,
     setup: Setup,
     /// Created for the first piece, because most scrape jobs have no limit and do not need its metrics.
     state_limit: OnceLock<Option<StateLimit>>,
@@ -83,12 +142,12 @@ pub(crate) struct Copies {
     first_sender_added: Notify,
 }
 
-impl Copies {
+impl<C: CopyCall> Copies<C> {
     /// Starts to accept requests of this kind.
-    pub(crate) fn open(cluster: &Cluster, setup: &Setup, kind: String) -> Arc<Self> {
+    pub(crate) fn open(cluster: &Cluster, setup: &Setup, call: C) -> Arc<Self> {
         let copies = Arc::new(Self {
             cluster: cluster.clone(),
-            kind,
+            call,
             setup: setup.clone(),
             state_limit: OnceLock::new(),
             held: Mutex::default(),
@@ -96,9 +155,9 @@ impl Copies {
         });
 
         let weak = Arc::downgrade(&copies);
-        cluster.on_request(&copies.kind, move |body: Bytes| {
-            let accepted = weak.upgrade().and_then(|copies| copies.accept(&body));
-            let error = || "the component was removed, lacks memory or cannot use the request".to_owned();
+        cluster.calls().serve(&copies.call, move |request| {
+            let accepted = weak.upgrade().and_then(|copies| copies.accept(&request));
+            let error = || "the component was removed, lacks memory or cannot use the request".into();
             std::future::ready(accepted.ok_or_else(error))
         });
         copies
@@ -152,15 +211,14 @@ impl Copies {
         });
     }
 
-    /// Stores or renews a piece, and returns the response. Returns `None` if the piece is malformed, is from
-    /// an unknown node, or does not fit.
-    fn accept(&self, request: &[u8]) -> Option<Bytes> {
-        let (name, mut content) = split_field(request)?;
-        let Header { index, count, valid_seconds, digest } = Header::decode(&mut content)?;
+    /// Stores or renews a piece, and returns the response. Returns `None` if the piece is from an unknown
+    /// node, or does not fit.
+    fn accept(&self, PieceRequest { sender, header, content }: &PieceRequest) -> Option<PieceStatus> {
+        let Header { index, count, valid_seconds, digest } = *header;
         let expires_at = Instant::now() + Duration::from_secs(valid_seconds.into());
 
         let processes = running_processes(&self.cluster);
-        let sender = processes.into_iter().find(|process| process.name.as_bytes() == name)?;
+        let sender = processes.into_iter().find(|process| process.name == *sender)?;
 
         let mut held = self.held.lock();
         if held.is_empty() {
@@ -171,15 +229,15 @@ impl Copies {
         let pieces = held.entry(sender).or_default();
         pieces.retain(|other, _| *other < count);
         if index >= count {
-            return Some(Bytes::new());
+            return Some(PieceStatus::Applied);
         }
 
         if let Some(piece) = pieces.get_mut(&index).filter(|piece| piece.digest == digest) {
             piece.expires_at = expires_at;
-            return Some(Bytes::new());
+            return Some(PieceStatus::Applied);
         }
         if content.is_empty() {
-            return Some(MISSING);
+            return Some(PieceStatus::Missing);
         }
 
         // The new piece may need the memory of the previous one.
@@ -189,7 +247,7 @@ impl Copies {
         // A slice of the request would keep the receive buffer alive.
         let content = Bytes::copy_from_slice(content);
         pieces.insert(index, Piece { content, digest, expires_at, _charge: charge });
-        Some(Bytes::new())
+        Some(PieceStatus::Applied)
     }
 
     fn state_limit(&self) -> Option<&StateLimit> {
@@ -207,20 +265,20 @@ pub(crate) enum Audience {
 }
 
 /// Sends this node's copies of one kind.
-pub(crate) struct CopySender {
+pub(crate) struct CopySender<C> {
     cluster: Cluster,
-    kind: String,
+    call: C,
     audience: Audience,
     /// The peers that may have a copy.
     holders: BTreeSet<String>,
 }
 
-impl CopySender {
+impl<C: CopyCall> CopySender<C> {
     /// Creates the sender for the kind of `copies`.
-    pub(crate) fn new(copies: &Copies, audience: Audience) -> Self {
+    pub(crate) fn new(copies: &Copies<C>, audience: Audience) -> Self {
         Self {
             cluster: copies.cluster.clone(),
-            kind: copies.kind.clone(),
+            call: copies.call.clone(),
             audience,
             holders: BTreeSet::new(),
         }
@@ -265,27 +323,23 @@ impl CopySender {
         }
     }
 
-    async fn send_piece(&self, peer: &str, header: Header, piece: &[u8]) -> Result<(), RequestError> {
-        if self.send(peer, header, &[]).await? == MISSING {
-            self.send(peer, header, piece).await?;
+    async fn send_piece(&self, peer: &str, header: Header, piece: &Bytes) -> Result<(), PeerError> {
+        if self.send(peer, header, Bytes::new()).await? == PieceStatus::Missing {
+            self.send(peer, header, piece.clone()).await?;
         }
         Ok(())
     }
 
     /// Returns the peer if it may still have the copy.
     async fn delete_copy(&self, peer: &str) -> Option<String> {
-        match self.send(peer, Header::default(), &[]).await {
-            Ok(_) | Err(RequestError::UnknownPeer(_) | RequestError::Failed(_)) => None,
+        match self.send(peer, Header::default(), Bytes::new()).await {
+            Ok(_) | Err(PeerError::UnknownPeer(_) | PeerError::Rejected(_)) => None,
             Err(_) => Some(peer.to_owned()),
         }
     }
 
-    async fn send(&self, peer: &str, header: Header, piece: &[u8]) -> Result<Bytes, RequestError> {
-        let mut request = Vec::new();
-        put_field(&mut request, self.cluster.node_name().as_bytes());
-        header.encode(&mut request);
-        request.put_slice(piece);
-
-        self.cluster.request(peer, &self.kind, request.into()).await
+    async fn send(&self, peer: &str, header: Header, content: Bytes) -> Result<PieceStatus, PeerError> {
+        let request = PieceRequest { sender: self.cluster.node_name().to_owned(), header, content };
+        self.cluster.calls().ask(&self.call, peer, &request).await
     }
 }

@@ -4,17 +4,16 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use cluster::{Cluster, RequestError};
+use cluster::{Cluster, PeerError};
 use component::Component as _;
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::SourceId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::record::encode_id;
-use super::recovery::Request;
+use super::calls::{Fetch, FetchPredecessors, Restore};
+use super::record::Record;
 use super::succession::Successor;
 use crate::limit::Limit;
 
@@ -23,19 +22,21 @@ const COLLECTION_TIME: Duration = Duration::from_millis(20);
 /// How long an unresponsive peer can delay a first scrape. It offers its series when it responds again.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A request to all nodes, whose responses are records.
+/// The limits between which the records of predecessors move.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Query {
-    kind: String,
-    /// The name of the limit on this node that gets the records.
+struct Succession {
+    /// The name of the limit that has them on any node.
+    holder: String,
+    /// The name of the limit on this node that gets them.
     recipient: String,
 }
 
 /// The sources that are fetched together.
 #[derive(Default)]
 struct Round {
-    /// The body of each request.
-    wanted: BTreeMap<Query, Vec<u8>>,
+    /// By the name of their limit.
+    sources: BTreeMap<String, Vec<SourceId>>,
+    successors: BTreeMap<Succession, Vec<Successor>>,
     /// Dropped when the round has ended.
     running: watch::Sender<()>,
 }
@@ -62,26 +63,27 @@ impl Fetcher {
     /// Starts to fetch the admissions of a source for the limits with these names.
     pub(crate) fn fetch(&self, source: SourceId, limits: Vec<String>) {
         for name in limits {
-            let query = Query { kind: Request::Fetch.kind(&name), recipient: name };
-            self.add_to_round(source.key, query, encode_id(source));
+            self.add_to_round(source.key, |round| round.sources.entry(name).or_default().push(source));
         }
     }
 
     /// Starts to fetch the admissions that the limits named `holder` have for the predecessor of a target.
     /// The limit named `recipient` gets them.
     pub(crate) fn fetch_predecessor(&self, successor: Successor, holder: &str, recipient: &str) {
-        let query = Query { kind: Request::Predecessors.kind(holder), recipient: recipient.to_owned() };
-        self.add_to_round(successor.source.key, query, successor.encode());
+        let succession = Succession { holder: holder.to_owned(), recipient: recipient.to_owned() };
+        self.add_to_round(successor.source.key, |round| {
+            round.successors.entry(succession).or_default().push(successor)
+        });
     }
 
-    fn add_to_round(&self, key: u64, query: Query, item: impl Iterator<Item = u8>) {
+    fn add_to_round(&self, key: u64, add: impl FnOnce(&mut Round)) {
         let mut rounds = self.rounds.lock();
         if rounds.open.is_none() {
             attribution::spawn(run_round(self.cluster.clone(), self.rounds.clone()));
         }
 
         let round = rounds.open.get_or_insert_default();
-        round.wanted.entry(query).or_default().extend(item);
+        add(round);
 
         let running = round.running.subscribe();
         rounds.pending.insert(key, running);
@@ -120,12 +122,23 @@ async fn run_round(cluster: Cluster, rounds: Arc<Mutex<Rounds>>) {
 
     // This node is included, because it can hold the backup of the previous owner.
     let members = cluster.peers();
-    let mut requests = Vec::new();
-    for (query, body) in &round.wanted {
-        requests.extend(members.iter().map(|member| fetch_from(&cluster, &member.name, query, body)));
+    let nodes: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
+
+    let mut of_sources = Vec::new();
+    for (limit, sources) in &round.sources {
+        let responses = cluster.calls().ask_each(&Fetch { limit: limit.clone() }, &nodes, sources);
+        of_sources.push(restore_responses(&cluster, limit, &nodes, responses));
     }
 
-    if tokio::time::timeout(FETCH_TIMEOUT, join_all(requests)).await.is_err() {
+    let mut of_predecessors = Vec::new();
+    for (Succession { holder, recipient }, successors) in &round.successors {
+        let responses =
+            cluster.calls().ask_each(&FetchPredecessors { limit: holder.clone() }, &nodes, successors);
+        of_predecessors.push(restore_responses(&cluster, recipient, &nodes, responses));
+    }
+
+    let requests = join(join_all(of_sources), join_all(of_predecessors));
+    if tokio::time::timeout(FETCH_TIMEOUT, requests).await.is_err() {
         tracing::debug!("timed out fetching admitted series; starting the targets without them");
     }
 
@@ -133,23 +146,30 @@ async fn run_round(cluster: Cluster, rounds: Arc<Mutex<Rounds>>) {
     rounds.lock().pending.retain(|_, running| !running.same_channel(&finished));
 }
 
-async fn fetch_from(cluster: &Cluster, node: &str, query: &Query, body: &[u8]) {
-    if let Err(error) = try_fetch_from(cluster, node, query, body).await {
-        tracing::debug!(peer = %node, %error, "failed to fetch admitted series");
+/// Passes the records from each node to the limit named `recipient`, as they arrive.
+async fn restore_responses(
+    cluster: &Cluster,
+    recipient: &str,
+    nodes: &[&str],
+    responses: Vec<impl Future<Output = Result<Vec<Record>, PeerError>>>,
+) {
+    let mut restoring = Vec::new();
+
+    for (node, response) in nodes.iter().zip(responses) {
+        restoring.push(async move {
+            if let Err(error) = async { restore(cluster, recipient, response.await?).await }.await {
+                tracing::debug!(peer = %node, %error, "failed to fetch admitted series");
+            }
+        });
     }
+    join_all(restoring).await;
 }
 
-async fn try_fetch_from(
-    cluster: &Cluster,
-    node: &str,
-    query: &Query,
-    body: &[u8],
-) -> Result<(), RequestError> {
-    let records = cluster.request(node, &query.kind, Bytes::copy_from_slice(body)).await?;
+async fn restore(cluster: &Cluster, recipient: &str, records: Vec<Record>) -> Result<(), PeerError> {
+    if records.is_empty() {
+        return Ok(());
+    }
 
     // The limit can be another component, which accepts records as if a peer had offered them.
-    if !records.is_empty() {
-        cluster.request(cluster.node_name(), &Request::Series.kind(&query.recipient), records).await?;
-    }
-    Ok(())
+    cluster.calls().ask(&Restore { limit: recipient.to_owned() }, cluster.node_name(), &records).await
 }

@@ -5,6 +5,7 @@
 //! peer. Admissions *wait* on a node that does not have their source, until the new owner's [`Fetcher`]
 //! requests them or the node has found that owner. A [`Successor`] requests them under another key.
 
+mod calls;
 mod checkpoints;
 mod copies;
 mod fetcher;
@@ -20,6 +21,9 @@ use std::time::Duration;
 
 use model::source_state::SourceId;
 
+#[cfg(test)]
+pub(crate) use calls::Fetch;
+pub(crate) use calls::SharePushed;
 pub(crate) use checkpoints::Checkpoints;
 pub(crate) use copies::{Audience, Copies, CopySender};
 pub(crate) use fetcher::{Fetcher, limits_behind};

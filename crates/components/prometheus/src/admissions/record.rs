@@ -67,29 +67,44 @@ impl Origin {
 }
 
 impl Record {
-    /// Appends the encoded record.
-    pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        put_field(out, &self.origin.encode());
-        put_field(out, &self.state);
+    pub(super) fn encoded_len(&self) -> usize {
+        2 * size_of::<u32>() + self.origin.encode().len() + self.state.len()
     }
 }
 
-/// Encodes records in pieces that can be decoded separately. A record is never split.
-pub(crate) fn pieces(records: &[Record]) -> Vec<Bytes> {
-    let mut pieces: Vec<Bytes> = Vec::new();
-    let mut piece = Vec::new();
+/// Encodes records.
+pub(super) fn encode(records: &[Record]) -> Vec<u8> {
+    let mut out = Vec::new();
 
     for record in records {
-        if !piece.is_empty() && piece.len() + record.state.len() > PIECE_BYTES {
-            pieces.push(std::mem::take(&mut piece).into());
+        put_field(&mut out, &record.origin.encode());
+        put_field(&mut out, &record.state);
+    }
+    out
+}
+
+/// Divides records into groups of about [`PIECE_BYTES`]. A record is never split.
+pub(super) fn divide(records: &[Record]) -> Vec<&[Record]> {
+    let mut groups = Vec::new();
+    let (mut start, mut bytes) = (0, 0);
+
+    for (index, record) in records.iter().enumerate() {
+        if index > start && bytes + record.state.len() > PIECE_BYTES {
+            groups.push(&records[start..index]);
+            (start, bytes) = (index, 0);
         }
-        record.encode(&mut piece);
+        bytes += record.encoded_len();
     }
 
-    if !piece.is_empty() {
-        pieces.push(piece.into());
+    if start < records.len() {
+        groups.push(&records[start..]);
     }
-    pieces
+    groups
+}
+
+/// Encodes records in pieces that can be decoded separately.
+pub(crate) fn pieces(records: &[Record]) -> Vec<Bytes> {
+    divide(records).into_iter().map(|group| encode(group).into()).collect()
 }
 
 /// Decodes records without copying their states. Returns `None` if they are malformed.

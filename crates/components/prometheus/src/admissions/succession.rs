@@ -1,14 +1,12 @@
 //! Finds the admitted series of a target by its ID, after it has changed both its key and its node.
-//!
-//! A request is any number of `key │ replica │ target ID`, in 8, 4 and 8 big-endian bytes. The response has
-//! records whose origins are the requested sources.
 
 use bytes::Bytes;
-use cluster::Cluster;
+use cluster::{Body, Cluster, Malformed};
 use model::source_state::SourceId;
+use tokio::runtime::Handle;
 
+use super::calls::{FetchPredecessors, fit_response};
 use super::record::{ID_BYTES, Record, decode_ids, encode_id};
-use super::recovery::{Request, encode_response, respond_blocking};
 
 /// The name under which a node responds for the `series_limit` of all its jobs. A predecessor can belong to
 /// another job than its successor.
@@ -25,13 +23,29 @@ pub(crate) struct Successor {
 }
 
 impl Successor {
-    pub(super) fn encode(self) -> impl Iterator<Item = u8> {
+    fn encode(self) -> impl Iterator<Item = u8> {
         encode_id(self.source).chain(self.target.to_be_bytes())
     }
 
     fn decode(bytes: &[u8]) -> Option<Self> {
         let (source, target) = bytes.split_last_chunk::<8>()?;
         Some(Self { source: decode_ids(source).next()?, target: u64::from_be_bytes(*target) })
+    }
+}
+
+/// Any number of `key │ replica │ target ID`, in 8, 4 and 8 big-endian bytes.
+pub(super) struct SuccessorList;
+
+impl Body for SuccessorList {
+    type Value = Vec<Successor>;
+
+    fn encode(successors: &Self::Value) -> Result<Bytes, Malformed> {
+        Ok(successors.iter().copied().flat_map(Successor::encode).collect())
+    }
+
+    fn decode(body: Bytes) -> Result<Self::Value, Malformed> {
+        let successors: Option<_> = body.chunks(SUCCESSOR_BYTES).map(Successor::decode).collect();
+        successors.ok_or_else(|| Malformed::new("malformed list of targets"))
     }
 }
 
@@ -42,9 +56,9 @@ pub(crate) fn respond_to_successors(
     name: &str,
     find: impl Fn(&[Successor]) -> Option<Vec<Record>> + Send + Sync + 'static,
 ) {
-    respond_blocking(cluster, &Request::Predecessors.kind(name), move |body: &Bytes| {
-        let successors: Option<Vec<Successor>> =
-            body.chunks(SUCCESSOR_BYTES).map(Successor::decode).collect();
-        Some(encode_response(&find(&successors?)?))
+    let call = FetchPredecessors { limit: name.to_owned() };
+
+    cluster.calls().serve_blocking(&call, &Handle::current(), move |successors| {
+        Ok(fit_response(find(&successors).ok_or("the component was removed")?))
     });
 }

@@ -10,6 +10,7 @@ use cluster::{Clock, Cluster, Config};
 use component::{Services, Setup};
 use tokio::time::sleep;
 
+use super::calls::Backup;
 use super::*;
 
 pub(super) fn addr(number: u8) -> SocketAddr {
@@ -44,9 +45,9 @@ pub(crate) async fn three_nodes(network: &Network) -> [Cluster; 3] {
 /// The first of three nodes, and the copy that its successor holds of it.
 struct Fixture {
     network: Network,
-    sender: CopySender,
-    held: Arc<Copies>,
-    _third: Arc<Copies>,
+    sender: CopySender<Backup>,
+    held: Arc<Copies<Backup>>,
+    _third: Arc<Copies<Backup>>,
 }
 
 impl Fixture {
@@ -54,7 +55,7 @@ impl Fixture {
         let network = Network::new();
         let [own, held, third] = three_nodes(&network).await.map(|cluster| {
             let setup = Setup::detached("prometheus.limit.x", Path::new("/nowhere"), Services::default());
-            Copies::open(&cluster, &setup, "copies".to_owned())
+            Copies::open(&cluster, &setup, Backup { limit: "x".to_owned() })
         });
 
         let mut sender = CopySender::new(&own, Audience::Successor);

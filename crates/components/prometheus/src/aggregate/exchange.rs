@@ -4,13 +4,28 @@ use std::collections::HashSet;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use cluster::{Cluster, NOT_CLUSTERED, Peer, RejectionKind, RequestError, State};
+use cluster::{Cluster, Peer, PeerCall, PeerError, Rejection, RejectionKind, State};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::runtime::Handle;
 
 use super::shared::{Shared, process_of};
+
+/// Delivers partials. Both bodies depend on the state of an aggregator, which therefore encodes them.
+struct SendPartials {
+    component: String,
+}
+
+impl PeerCall for SendPartials {
+    const KIND: &str = "aggregate.partials";
+    type Request = Bytes;
+    type Response = Bytes;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.component.clone())
+    }
+}
 
 /// The result of a request.
 pub(super) enum Outcome {
@@ -28,7 +43,7 @@ pub(super) type PeerResponse = (String, Outcome);
 /// Sends requests to the same component on other nodes, at most one at a time to each.
 pub(super) struct Exchange {
     shared: Arc<Shared>,
-    kind: String,
+    call: SendPartials,
     busy_peers: HashSet<String>,
     requests: FuturesUnordered<BoxFuture<'static, PeerResponse>>,
 }
@@ -36,17 +51,15 @@ pub(super) struct Exchange {
 impl Exchange {
     /// Starts responding to peers.
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        let kind = format!("aggregate.partials {}", shared.id);
+        let call = SendPartials { component: shared.id.to_string() };
         if let Some(cluster) = &shared.cluster {
-            let (weak, runtime) = (Arc::downgrade(&shared), Handle::current());
-            cluster.on_request(&kind, move |body: Bytes| {
-                // Merging is too much work for the thread that sends heartbeats.
-                let weak = weak.clone();
-                let response = runtime.spawn(async move { respond(&weak, &body) });
-                async move { response.await.map_err(|_| "the node is shutting down".to_owned())? }
+            // Merging is too much work for the thread that sends heartbeats.
+            let weak = Arc::downgrade(&shared);
+            cluster.calls().serve_on(&call, &Handle::current(), move |request| {
+                std::future::ready(respond(&weak, &request))
             });
         }
-        Self { shared, kind, busy_peers: HashSet::new(), requests: FuturesUnordered::new() }
+        Self { shared, call, busy_peers: HashSet::new(), requests: FuturesUnordered::new() }
     }
 
     /// Starts the requests that the aggregator needs.
@@ -61,7 +74,8 @@ impl Exchange {
             let Some(request) = request else { continue };
 
             self.busy_peers.insert(peer.name.clone());
-            self.requests.push(Box::pin(send_to(cluster.clone(), peer.clone(), self.kind.clone(), request)));
+            let response = cluster.calls().ask(&self.call, &peer.name, &request.into());
+            self.requests.push(Box::pin(await_outcome(cluster.clone(), peer.clone(), response)));
         }
     }
 
@@ -102,8 +116,12 @@ impl Exchange {
     }
 }
 
-async fn send_to(cluster: Cluster, peer: Peer, kind: String, request: Vec<u8>) -> PeerResponse {
-    let outcome = match cluster.request(&peer.name, &kind, request.into()).await {
+async fn await_outcome(
+    cluster: Cluster,
+    peer: Peer,
+    response: impl Future<Output = Result<Bytes, PeerError>>,
+) -> PeerResponse {
+    let outcome = match response.await {
         Ok(response) => Outcome::Response(response),
         Err(error) if lacks_clustered_component(&error) && has_been_working(&cluster, &peer) => {
             if peer.target_keys == Some(0) { Outcome::Idle } else { Outcome::Absent }
@@ -117,11 +135,8 @@ async fn send_to(cluster: Cluster, peer: Peer, kind: String, request: Vec<u8>) -
 }
 
 /// Returns whether the peer has never had the component, or runs it without clustering.
-fn lacks_clustered_component(error: &RequestError) -> bool {
-    matches!(
-        error.rejection_kind(),
-        Some(RejectionKind::NoHandler | RejectionKind::LegacyNoHandler | RejectionKind::NotClustered)
-    )
+fn lacks_clustered_component(error: &PeerError) -> bool {
+    matches!(error.rejection_kind(), Some(RejectionKind::NoHandler | RejectionKind::NotClustered))
 }
 
 /// Returns whether the same process has participated since `before`. A starting node has no handlers yet.
@@ -131,30 +146,13 @@ fn has_been_working(cluster: &Cluster, before: &Peer) -> bool {
     before.state == State::Participant && cluster.peers().iter().any(is_same)
 }
 
-fn respond(shared: &Weak<Shared>, request: &[u8]) -> Result<Bytes, String> {
+fn respond(shared: &Weak<Shared>, request: &[u8]) -> Result<Bytes, Rejection> {
     let shared = shared.upgrade().ok_or("the component was removed")?;
     let mut aggregator = shared.aggregator.lock();
     if !aggregator.is_clustered() {
-        return Err(NOT_CLUSTERED.to_owned());
+        return Err(Rejection::not_clustered());
     }
 
     let response = aggregator.respond(request, shared.now());
-    response.map(Bytes::from).ok_or_else(|| "the request is malformed".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn peer_of_any_release_without_the_handler_lacks_the_component() {
-        for (message, expected) in [
-            ("this node has no handler for requests of kind \"aggregate.partials a\"", true),
-            ("this node answers no questions of kind \"aggregate.partials a\"", true),
-            ("the request is malformed", false),
-        ] {
-            let error = RequestError::Failed(message.to_owned());
-            assert_eq!(lacks_clustered_component(&error), expected, "{message}");
-        }
-    }
+    response.map(Bytes::from).ok_or_else(|| "the request is malformed".into())
 }

@@ -9,7 +9,7 @@ use component::Setup;
 
 use super::limiter::Limiter;
 use super::peer_series::PeerSeries;
-use crate::admissions::{Audience, Copies, CopySender};
+use crate::admissions::{Audience, Copies, CopySender, SharePushed};
 
 /// How often the limiter gets the latest copies.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
@@ -20,7 +20,7 @@ pub(super) fn join(
     setup: &Setup,
     limiter: Arc<Limiter>,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let copies = Copies::open(cluster, setup, format!("limit.pushed {}", setup.id()));
+    let copies = Copies::open(cluster, setup, SharePushed { limit: setup.id().to_owned() });
     let sender = CopySender::new(&copies, Audience::AllPeers);
 
     async move {
@@ -28,7 +28,7 @@ pub(super) fn join(
     }
 }
 
-async fn send_copies(mut sender: CopySender, limiter: &Arc<Limiter>) {
+async fn send_copies(mut sender: CopySender<SharePushed>, limiter: &Arc<Limiter>) {
     loop {
         let interval = sender.replace(&encode_own_series(limiter).await).await;
         tokio::time::sleep(interval).await;
@@ -45,7 +45,7 @@ async fn encode_own_series(limiter: &Arc<Limiter>) -> Vec<Bytes> {
 }
 
 /// The copy of a lost peer applies until it expires. By then, the holder of its backup lists its series.
-async fn apply_copies(copies: &Copies, limiter: &Limiter) {
+async fn apply_copies(copies: &Copies<SharePushed>, limiter: &Limiter) {
     loop {
         copies.wait_for_copy().await;
 

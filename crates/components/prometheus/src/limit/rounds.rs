@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, Leadership, RequestError};
+use cluster::{Body, Cluster, Json, Leadership, Malformed, PeerCall, PeerError, Rejection};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -29,7 +29,37 @@ pub(super) enum Start {
     Restored,
 }
 
-/// A request from the leader, in JSON. Without a grant, the response is the node's report.
+/// Collects the report of a node, or sends it a grant.
+struct LedgerCall {
+    component: String,
+}
+
+impl PeerCall for LedgerCall {
+    const KIND: &str = "limit.ledger";
+    type Request = Json<Request>;
+    type Response = OptionalReport;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.component.clone())
+    }
+}
+
+/// A report in JSON, or an empty body in response to a grant.
+struct OptionalReport;
+
+impl Body for OptionalReport {
+    type Value = Option<Report>;
+
+    fn encode(report: &Self::Value) -> Result<Bytes, Malformed> {
+        report.as_ref().map_or(Ok(Bytes::new()), Json::<Report>::encode)
+    }
+
+    fn decode(body: Bytes) -> Result<Self::Value, Malformed> {
+        (!body.is_empty()).then(|| Json::<Report>::decode(body)).transpose()
+    }
+}
+
+/// A request from the leader. Without a grant, the response is the node's report.
 #[derive(Serialize, Deserialize)]
 struct Request {
     label: String,
@@ -41,7 +71,7 @@ struct Request {
 /// This node's part in the rounds of one component. The node responds to requests until this is dropped.
 struct Member {
     cluster: Cluster,
-    kind: String,
+    call: LedgerCall,
     limiter: Arc<Limiter>,
 }
 
@@ -52,10 +82,11 @@ pub(super) fn join(
     limiter: Arc<Limiter>,
     start: Start,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let member =
-        Arc::new(Member { cluster: cluster.clone(), kind: format!("limit.ledger {component_id}"), limiter });
+    let call = LedgerCall { component: component_id.to_owned() };
+    let member = Arc::new(Member { cluster: cluster.clone(), call, limiter });
     let weak = Arc::downgrade(&member);
-    cluster.on_request(&member.kind, move |body: Bytes| std::future::ready(respond(&weak, &body)));
+    cluster.calls().serve(&member.call, move |request| std::future::ready(respond(&weak, &request)));
+
     let mut leadership = Leadership::new(Some(cluster), component_id);
     async move {
         if start == Start::Restored {
@@ -87,22 +118,18 @@ pub(super) fn join(
     }
 }
 
-fn respond(member: &Weak<Member>, body: &[u8]) -> Result<Bytes, String> {
+fn respond(member: &Weak<Member>, request: &Request) -> Result<Option<Report>, Rejection> {
     let member = member.upgrade().ok_or("the component does not share its budgets")?;
     let limiter = &member.limiter;
-    let request: Request = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     if request.label != *limiter.label {
-        return Err(format!("the component limits by the label {:?}", limiter.label));
+        return Err(format!("the component limits by the label {:?}", limiter.label).into());
     }
     match &request.grant {
         Some(grant) => {
             limiter.accounts.apply(request.round, grant, limiter.now());
-            Ok(Bytes::new())
+            Ok(None)
         }
-        None => {
-            let report = limiter.accounts.report(request.round);
-            serde_json::to_vec(&report).map(Bytes::from).map_err(|error| error.to_string())
-        }
+        None => Ok(Some(limiter.accounts.report(request.round))),
     }
 }
 
@@ -115,14 +142,11 @@ impl Member {
         let mut participants: Vec<ProcessId> = Vec::new();
         let mut reports: Vec<Report> = Vec::new();
         for (peer, response) in peers.iter().zip(responses) {
-            let report = match response {
-                Ok(body) => serde_json::from_slice::<Report>(&body).map_err(|error| error.to_string()),
+            match response {
+                Ok(Some(report)) => reports.push(report),
                 // The node does not run the component with this label, so it uses none of the budgets.
-                Err(RequestError::Failed(_)) => continue,
-                Err(error) => Err(error.to_string()),
-            };
-            match report {
-                Ok(report) => reports.push(report),
+                Err(PeerError::Rejected(_)) => continue,
+                Ok(None) => return,
                 Err(error) => {
                     tracing::debug!(peer = %peer.name, %error, "skipping a round of series budgets");
                     return;
@@ -146,10 +170,14 @@ impl Member {
         join_all(grants.map(|(node, grant)| self.request(&node.name, round, Some(grant)))).await;
     }
 
-    async fn request(&self, node: &str, round: u64, grant: Option<Grant>) -> Result<Bytes, RequestError> {
+    async fn request(
+        &self,
+        node: &str,
+        round: u64,
+        grant: Option<Grant>,
+    ) -> Result<Option<Report>, PeerError> {
         let request = Request { label: self.limiter.label.to_string(), round, grant };
-        let body = serde_json::to_vec(&request).map_err(|error| RequestError::Failed(error.to_string()))?;
-        let response = self.cluster.request(node, &self.kind, body.into());
-        tokio::time::timeout(REQUEST_TIMEOUT, response).await.unwrap_or(Err(RequestError::TimedOut))
+        let response = self.cluster.calls().ask(&self.call, node, &request);
+        tokio::time::timeout(REQUEST_TIMEOUT, response).await.unwrap_or(Err(PeerError::TimedOut))
     }
 }

@@ -4,9 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use bytes::Bytes;
-use cluster::Cluster;
-use futures_util::future::join_all;
+use cluster::{Cluster, Json, PeerCall};
 use model::Labels;
 use scrape::{EndedTarget, ScrapedSeries, Target, TargetRegistry};
 use serde::{Deserialize, Serialize};
@@ -14,8 +12,14 @@ use tokio::runtime::Handle;
 
 use super::Sink;
 
-/// The kind of a [`SeriesRequest`]. The response is the map of [`ScrapedSeries`]. Both are JSON.
-const SERIES_REQUEST: &str = "scrape.series";
+/// Lists the series of some targets. The response is the map of [`ScrapedSeries`].
+struct ListSeries;
+
+impl PeerCall for ListSeries {
+    const KIND: &str = "scrape.series";
+    type Request = Json<SeriesRequest>;
+    type Response = Json<BTreeMap<u64, BTreeSet<u64>>>;
+}
 
 /// Selects targets on another node.
 #[derive(Deserialize, Serialize)]
@@ -54,36 +58,19 @@ impl Continuations {
 /// Returns the series that other nodes scrape from the targets with these labels and keys.
 pub(super) async fn query_series(cluster: Cluster, labels: Labels, keys: BTreeSet<u64>) -> ScrapedSeries {
     let labels = labels.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-    let body = Bytes::from(serde_json::to_vec(&SeriesRequest { labels, keys }).unwrap_or_default());
-
-    let members = cluster.peers();
-    let peers = members.iter().filter(|peer| !peer.is_self);
-    let responses =
-        join_all(peers.map(|peer| cluster.request(&peer.name, SERIES_REQUEST, body.clone()))).await;
+    let responses = cluster.calls().ask_others(&ListSeries, &SeriesRequest { labels, keys }).await;
 
     let mut series = ScrapedSeries::default();
-    for body in responses.into_iter().flatten() {
-        series.0.append(&mut serde_json::from_slice(&body).unwrap_or_default());
+    for (_, response) in responses {
+        series.0.append(&mut response.unwrap_or_default());
     }
     series
 }
 
 /// Responds to [`query_series`] for all components of this node.
 pub(super) fn respond_to_series_requests(cluster: &Cluster, registry: TargetRegistry) {
-    // The handler runs on the runtime that sends heartbeats.
-    let runtime = Handle::current();
-
-    cluster.on_request(SERIES_REQUEST, move |body: Bytes| {
-        let registry = registry.clone();
-        let response = runtime.spawn_blocking(move || {
-            let request: SeriesRequest = serde_json::from_slice(&body)?;
-            let labels = request.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
-            serde_json::to_vec(&registry.scraped_series(&labels, request.keys).0)
-        });
-
-        async move {
-            let response = response.await.map_err(|error| error.to_string())?;
-            response.map(Bytes::from).map_err(|error| error.to_string())
-        }
+    cluster.calls().serve_blocking(&ListSeries, &Handle::current(), move |request| {
+        let labels = request.labels.iter().map(|(name, value)| (name.as_str(), value.as_str())).collect();
+        Ok(registry.scraped_series(&labels, request.keys).0)
     });
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Backlogs, DiscoveryStatus, Peer, RequestError, State};
+use cluster::{Backlogs, DiscoveryStatus, Peer, PeerError, State};
 use delivery::{Payload, Response};
 use futures_util::FutureExt as _;
 use futures_util::future::{OptionFuture, join_all};
@@ -51,7 +51,7 @@ impl<P: Payload> Transfer<P> {
 
         // An impaired endpoint restarts after a transfer, and its impairment already keeps the node a viewer.
         let admission = self.impairment.cause().is_none().then(|| {
-            let status = self.transfers.cluster.discovery_status(&self.transfers.kinds.component);
+            let status = self.transfers.cluster.discovery_status(&self.transfers.component);
             status.probing();
             self.transfers.clone().admit_node(self.endpoint.clone(), status)
         });
@@ -140,7 +140,7 @@ impl<P: Payload> Transfers<P> {
     async fn compare(&self, key: EndpointKey, peers: &[&Peer]) -> PeerVerdict {
         let responses = join_all(peers.iter().map(|peer| self.request_probe(key, peer))).await;
         let is_pending =
-            responses.iter().any(|response| !matches!(response, Ok(_) | Err(RequestError::Failed(_))));
+            responses.iter().any(|response| !matches!(response, Ok(_) | Err(PeerError::Rejected(_))));
 
         match responses.into_iter().flatten().max_by_key(|reply| reply.state) {
             Some(reply) if reply.state > PeerState::Unused => PeerVerdict::Working(reply.reference),

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use cluster::{Peer, State};
 use delivery::{Activity, ClassifiedError, Payload, Status};
 use futures_util::future::join_all;
@@ -11,6 +10,7 @@ use rand::seq::SliceRandom as _;
 use tokio::time::sleep;
 use transfer::NodeName;
 
+use super::calls::ListEndpoints;
 use super::lag::{self, Lag, Trickle};
 use super::probe::{COMPARED_PEERS, PeerState, ProbeReply};
 use super::{Impairment, Registered, Sharing, Transfers};
@@ -130,7 +130,7 @@ impl<P: Payload> Transfers<P> {
 
             failed_checks += 1;
             if failed_checks >= FAILED_CHECKS {
-                impairment.begin(&self.kinds.component, &endpoint.name, &cause);
+                impairment.begin(&self.component, &endpoint.name, &cause);
 
                 // The first transfer waits for the targets to move, so that it includes their last scrapes.
                 if is_impaired && !peers.names.is_empty() && endpoint.sharing == Sharing::Backlog {
@@ -169,8 +169,9 @@ impl<P: Payload> Transfers<P> {
     }
 
     async fn probe_same_endpoint(&self, key: EndpointKey, peer: &Peer) -> Option<ProbeReply> {
-        let keys = self.cluster.request(&peer.name, &self.kinds.endpoints(), Bytes::new()).await.ok()?;
-        if !EndpointKey::decode_list(&keys).contains(&key) {
+        let call = ListEndpoints { component: self.component.clone() };
+        let keys = self.cluster.calls().ask(&call, &peer.name, &()).await.ok()?;
+        if !keys.contains(&key) {
             return None;
         }
         self.request_probe(key, peer).await.ok()

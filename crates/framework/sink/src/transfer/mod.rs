@@ -2,6 +2,7 @@
 //! backlog. The `transfer` crate moves the data; this module provides the requests and their handlers.
 
 mod admission;
+mod calls;
 mod comparison;
 mod impairment;
 mod lag;
@@ -17,20 +18,21 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, QueueId};
+use cluster::{Cluster, QueueId, Rejection};
 use component::Setup;
 use delivery::{Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Payload, Undelivered};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transfer::{Adapter, NodeName, Peers as _, ReceiveError, Receiver, Reply, SettingsHash, Unchanged};
+use transfer::{Adapter, NodeName, Peers as _, ReceiveError, Receiver, Reply, Unchanged};
 
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
+use calls::{GetSettings, ListEndpoints, SendFrame};
 pub use impairment::Impairment;
 pub(crate) use no_endpoint::NoEndpointWatch;
-use peers::{ClusterPeers, RequestKinds};
+use peers::ClusterPeers;
 use probe::Probe;
 pub use probe::{ProbeCoverage, Reachability};
 use rerouting::Rerouting;
@@ -43,7 +45,7 @@ const EVACUATION_DEADLINE: Duration = Duration::from_secs(8);
 /// The endpoints of one component that exchange backlogs with other nodes.
 pub struct Transfers<P: Payload> {
     cluster: Cluster,
-    kinds: RequestKinds,
+    component: String,
     runtime: Handle,
     registry: Mutex<Registry<P>>,
 }
@@ -79,7 +81,7 @@ impl<P: Payload> Transfers<P> {
     pub fn new(setup: &Setup) -> Option<Arc<Self>> {
         let transfers = Arc::new(Self {
             cluster: (*setup.services().get::<Cluster>()?).clone(),
-            kinds: RequestKinds::new(setup.id()),
+            component: setup.id().to_owned(),
             runtime: Handle::current(),
             registry: Mutex::new(Registry {
                 endpoints: Vec::new(),
@@ -89,9 +91,10 @@ impl<P: Payload> Transfers<P> {
         });
 
         let weak = Arc::downgrade(&transfers);
-        transfers.cluster.on_request(&transfers.kinds.endpoints(), move |_| {
+        let call = ListEndpoints { component: transfers.component.clone() };
+        transfers.cluster.calls().serve(&call, move |()| {
             let keys = weak.upgrade().map(|transfers| transfers.keys()).unwrap_or_default();
-            std::future::ready(Ok(EndpointKey::encode_list(&keys)))
+            std::future::ready(Ok(keys))
         });
 
         transfers.respond_to_probes();
@@ -144,12 +147,12 @@ impl<P: Payload> Transfers<P> {
         self.registry.lock().endpoints.push(endpoint.clone());
 
         let weak = Arc::downgrade(self);
-        self.cluster.on_request(&self.kinds.stream(key), move |frame| receive(weak.clone(), key, frame));
+        let call = SendFrame { component: self.component.clone(), key };
+        self.cluster.calls().serve_on(&call, &self.runtime, move |frame| receive(weak.clone(), key, frame));
 
-        if let Some(SettingsHash(hash)) = adapter.settings() {
-            let response = Bytes::copy_from_slice(&hash.to_le_bytes());
-            self.cluster
-                .on_request(&self.kinds.settings(key), move |_| std::future::ready(Ok(response.clone())));
+        if let Some(settings) = adapter.settings() {
+            let call = GetSettings { component: self.component.clone(), key };
+            self.cluster.calls().serve(&call, move |()| std::future::ready(Ok(settings)));
         }
 
         Transfer {
@@ -163,7 +166,7 @@ impl<P: Payload> Transfers<P> {
 
     /// Returns the impairment of an endpoint, which continues if the endpoint restarts after a transfer.
     fn impairment(&self, name: &str) -> Arc<Impairment> {
-        let queue = QueueId::new(&self.kinds.component, name);
+        let queue = QueueId::new(&self.component, name);
         let impairments = &mut self.registry.lock().impairments;
         impairments.retain(|_, impairment| impairment.strong_count() > 0);
 
@@ -183,29 +186,26 @@ async fn receive<P: Payload>(
     transfers: Weak<Transfers<P>>,
     key: EndpointKey,
     frame: Bytes,
-) -> Result<Bytes, String> {
+) -> Result<Reply, Rejection> {
     let transfers = transfers.upgrade().ok_or("the component has stopped")?;
     let endpoint = transfers.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key).cloned();
     let endpoint = endpoint.ok_or("the component has no such endpoint on this node")?;
 
-    pass_frame(&transfers.runtime, &endpoint.name, endpoint.receiver.clone(), frame).await
+    pass_frame(&endpoint.name, endpoint.receiver.clone(), frame).await
 }
 
 /// Passes a frame to the receiver of the endpoint `name`, and returns the response to its sender.
 async fn pass_frame<P: Payload>(
-    runtime: &Handle,
     name: &str,
     receiver: Arc<Receiver<P>>,
     frame: Bytes,
-) -> Result<Bytes, String> {
-    // This runs on the runtime that sends heartbeats.
-    let task = runtime.spawn(receiver.receive(frame));
-    let result = task.await.unwrap_or(Err(ReceiveError::Stopped));
+) -> Result<Reply, Rejection> {
+    let result = receiver.receive(frame).await;
 
     if let Err(error @ ReceiveError::Malformed) = result {
         tracing::warn!(remote_name = name, %error, "failed to accept the backlog of a leaving node");
     }
-    result.map(Reply::encode).map_err(|error| error.to_string())
+    result.map_err(|error| error.to_string().into())
 }
 
 /// The registration of one endpoint.
@@ -289,11 +289,11 @@ impl<P: Payload> Transfer<P> {
     }
 
     fn peers(&self, allowed: Option<Vec<NodeName>>) -> ClusterPeers {
-        let Transfers { cluster, kinds, .. } = &*self.transfers;
+        let Transfers { cluster, component, .. } = &*self.transfers;
 
         ClusterPeers {
             cluster: cluster.clone(),
-            kinds: kinds.clone(),
+            component: component.clone(),
             key: self.endpoint.key,
             router: self.endpoint.rerouting.get().map(|rerouting| rerouting.key),
             own_keys: self.transfers.keys(),

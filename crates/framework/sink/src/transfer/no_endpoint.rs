@@ -2,18 +2,16 @@
 
 use std::time::Duration;
 
-use bytes::Bytes;
-use cluster::{Cluster, DiscoveryStatus, QueueId, RequestError, State};
+use cluster::{Cluster, DiscoveryStatus, PeerError, QueueId, State};
 use component::Setup;
 use futures_util::future::join_all;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep};
 
 use super::admission::ALONE_TIMEOUT;
+use super::calls::ListEndpoints;
 use super::impairment::Impairment;
-use super::peers::RequestKinds;
 use super::probe::COMPARED_PEERS;
-use crate::endpoint_key::EndpointKey;
 
 /// How often the peers are compared. It is short, because the node discards its scrapes meanwhile.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -25,13 +23,13 @@ impl NoEndpointWatch {
     /// Returns `None` outside a cluster.
     pub fn start(setup: &Setup) -> Option<Self> {
         let cluster = (*setup.services().get::<Cluster>()?).clone();
-        let kinds = RequestKinds::new(setup.id());
+        let call = ListEndpoints { component: setup.id().to_owned() };
 
         // A starting node would otherwise take targets before the first comparison.
-        let admission = cluster.discovery_status(&kinds.component);
+        let admission = cluster.discovery_status(&call.component);
         admission.probing();
 
-        Some(Self(attribution::spawn(watch(cluster, kinds, admission)).abort_handle()))
+        Some(Self(attribution::spawn(watch(cluster, call, admission)).abort_handle()))
     }
 }
 
@@ -41,27 +39,25 @@ impl Drop for NoEndpointWatch {
     }
 }
 
-async fn watch(cluster: Cluster, kinds: RequestKinds, admission: DiscoveryStatus) {
-    let impairment = Impairment::new(cluster.clone(), QueueId::new(&kinds.component, ""));
-    let kind = kinds.endpoints();
+async fn watch(cluster: Cluster, call: ListEndpoints, admission: DiscoveryStatus) {
+    let impairment = Impairment::new(cluster.clone(), QueueId::new(&call.component, ""));
     let started = Instant::now();
 
     loop {
         let members = cluster.peers();
         let peers = members.iter().filter(|peer| !peer.is_self && peer.state == State::Participant);
-        let requests =
-            peers.take(COMPARED_PEERS).map(|peer| cluster.request(&peer.name, &kind, Bytes::new()));
+        let requests = peers.take(COMPARED_PEERS).map(|peer| cluster.calls().ask(&call, &peer.name, &()));
         let responses = join_all(requests).await;
 
-        if responses.iter().flatten().any(|keys| !EndpointKey::decode_list(keys).is_empty()) {
-            impairment.begin_without_endpoint(&kinds.component);
+        if responses.iter().flatten().any(|keys| !keys.is_empty()) {
+            impairment.begin_without_endpoint(&call.component);
         } else if responses.iter().all(Result::is_ok) {
             impairment.end();
         }
 
         // A peer that rejects the request lacks the component.
         let has_response =
-            responses.iter().any(|response| matches!(response, Ok(_) | Err(RequestError::Failed(_))));
+            responses.iter().any(|response| matches!(response, Ok(_) | Err(PeerError::Rejected(_))));
         let is_participant = members.iter().any(|peer| peer.is_self && peer.state != State::Viewer);
         let is_alone = members.len() <= 1 && started.elapsed() > ALONE_TIMEOUT;
         if has_response || is_participant || is_alone {

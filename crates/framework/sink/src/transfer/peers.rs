@@ -1,53 +1,21 @@
-//! The peer requests of a transfer: finding the corresponding endpoint on another node, and sending it
-//! frames.
+//! The recipients of a transfer: finding the corresponding endpoint on another node, and sending it frames.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, RequestError, State};
+use cluster::{Cluster, PeerError, State};
 use transfer::{NodeName, Peers, Reply, SendError, SettingsHash};
 
+use super::calls::{GetSettings, ListEndpoints, SendFrame};
 use crate::endpoint_key::EndpointKey;
 
 /// How long a transfer that has run out of recipients waits for a lost node.
 const RETURN_WINDOW: Duration = Duration::from_secs(30);
 
-/// The kinds of a component's peer requests.
-#[derive(Clone)]
-pub(super) struct RequestKinds {
-    pub component: String,
-}
-
-impl RequestKinds {
-    pub fn new(component: &str) -> Self {
-        Self { component: component.to_owned() }
-    }
-
-    /// Lists the [`EndpointKey`]s of the component.
-    pub fn endpoints(&self) -> String {
-        format!("queue.endpoints {}", self.component)
-    }
-
-    /// Lets a node test its way to the receiver; see `probe`.
-    pub fn probe(&self) -> String {
-        format!("queue.probe {}", self.component)
-    }
-
-    /// Carries a frame.
-    pub fn stream(&self, key: EndpointKey) -> String {
-        format!("queue.stream {} {:016x}", self.component, key.identity)
-    }
-
-    /// Returns the [`SettingsHash`] of an endpoint as a little-endian u64.
-    pub fn settings(&self, key: EndpointKey) -> String {
-        format!("queue.settings {} {:016x}", self.component, key.identity)
-    }
-}
-
 /// The remaining nodes, as recipients for one endpoint.
 pub(super) struct ClusterPeers {
     pub cluster: Cluster,
-    pub kinds: RequestKinds,
+    pub component: String,
     pub key: EndpointKey,
     /// The router that accepts the backlog on a node without this endpoint.
     pub router: Option<EndpointKey>,
@@ -84,8 +52,9 @@ impl Peers for ClusterPeers {
     }
 
     async fn connect(&self, node: &str) -> Result<EndpointKey, SendError> {
-        let body = self.cluster.request(node, &self.kinds.endpoints(), Bytes::new()).await;
-        let other_keys = EndpointKey::decode_list(&body.map_err(|error| send_error(&error))?);
+        let call = ListEndpoints { component: self.component.clone() };
+        let other_keys =
+            self.cluster.calls().ask(&call, node, &()).await.map_err(|error| send_error(&error))?;
 
         self.key.counterpart(&self.own_keys, &other_keys).or(self.router).ok_or_else(|| {
             let cause =
@@ -95,25 +64,25 @@ impl Peers for ClusterPeers {
     }
 
     async fn settings(&self, node: &str, key: &EndpointKey) -> Result<Option<SettingsHash>, SendError> {
-        match self.cluster.request(node, &self.kinds.settings(*key), Bytes::new()).await {
-            Ok(body) => Ok(body.first_chunk().map(|bytes| SettingsHash(u64::from_le_bytes(*bytes)))),
+        let call = GetSettings { component: self.component.clone(), key: *key };
+
+        match self.cluster.calls().ask(&call, node, &()).await {
+            Ok(settings) => Ok(Some(settings)),
             // The endpoint has no such settings.
-            Err(RequestError::Failed(_)) => Ok(None),
+            Err(PeerError::Rejected(_)) => Ok(None),
             Err(error) => Err(send_error(&error)),
         }
     }
 
     async fn send(&self, node: &str, key: &EndpointKey, frame: Bytes) -> Result<Reply, SendError> {
-        let response = self.cluster.request(node, &self.kinds.stream(*key), frame).await;
-        let response = response.map_err(|error| send_error(&error))?;
-        Reply::decode(&response)
-            .ok_or_else(|| SendError::Permanent("the node sent an invalid response".to_owned()))
+        let call = SendFrame { component: self.component.clone(), key: *key };
+        self.cluster.calls().ask(&call, node, &frame).await.map_err(|error| send_error(&error))
     }
 }
 
-fn send_error(error: &RequestError) -> SendError {
+fn send_error(error: &PeerError) -> SendError {
     match error {
-        RequestError::NotConnected(_) | RequestError::TimedOut | RequestError::Busy => {
+        PeerError::NotConnected(_) | PeerError::TimedOut | PeerError::Busy => {
             SendError::Temporary(error.to_string())
         }
         _ => SendError::Permanent(error.to_string()),

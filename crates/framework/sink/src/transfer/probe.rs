@@ -1,18 +1,17 @@
 //! Probes, which are requests without data, and their repetition on a peer.
 //!
-//! Receivers treat such requests in many ways, so only a difference between nodes counts. The peer request
-//! lists the key of the endpoint, and then all keys of its component. The response is the [`ProbeReply`] of
-//! the corresponding endpoint: `state u8 │ result u8 │ partition`.
+//! Receivers treat such requests in many ways, so only a difference between nodes counts.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Peer, RequestError};
+use cluster::{Body, Malformed, Peer, PeerCall, PeerError};
 use delivery::{Activity, ClassifiedError, ErrorKind, Outcome, Payload, Response};
 use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 
+use super::calls::KeyList;
 use super::{Registered, Sharing, Transfers};
 use crate::endpoint_key::EndpointKey;
 
@@ -101,19 +100,45 @@ enum ProbeResult {
     NotAccepted = 2,
 }
 
+/// Lets a node test its way to the receiver. The request lists the key of the endpoint, and then all keys of
+/// its component.
+struct RepeatProbe {
+    component: String,
+}
+
+impl PeerCall for RepeatProbe {
+    const KIND: &str = "queue.probe";
+    type Request = KeyList;
+    type Response = ProbeReply;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.component.clone())
+    }
+}
+
+/// The result on the corresponding endpoint: `state u8 │ result u8 │ partition`.
 #[derive(Default)]
 pub(super) struct ProbeReply {
     pub state: PeerState,
     pub reference: Reference,
 }
 
-impl ProbeReply {
-    fn encode(&self) -> Bytes {
-        let header = [self.state as u8, self.reference.result as u8];
-        [&header, self.reference.partition.as_bytes()].concat().into()
+impl Body for ProbeReply {
+    type Value = Self;
+
+    fn encode(reply: &Self) -> Result<Bytes, Malformed> {
+        let header = [reply.state as u8, reply.reference.result as u8];
+        Ok([&header, reply.reference.partition.as_bytes()].concat().into())
     }
 
-    fn decode(body: &[u8]) -> Option<Self> {
+    fn decode(body: Bytes) -> Result<Self, Malformed> {
+        Ok(Self::decode_reached(&body).unwrap_or_default())
+    }
+}
+
+impl ProbeReply {
+    /// Returns `None` unless the reply shows that the peer reaches its receiver.
+    fn decode_reached(body: &[u8]) -> Option<Self> {
         use PeerState::{Blocked, Delivers, DeliversPromptly, Unused, Works};
 
         let [state, result, partition @ ..] = body else { return None };
@@ -227,35 +252,28 @@ impl<P: Payload> Registered<P> {
 
 impl<P: Payload> Transfers<P> {
     /// Lets `peer` probe the endpoint that corresponds to `key`.
-    pub(super) async fn request_probe(
-        &self,
-        key: EndpointKey,
-        peer: &Peer,
-    ) -> Result<ProbeReply, RequestError> {
-        let body = EndpointKey::encode_list(&[vec![key], self.keys()].concat());
-        let response = self.cluster.request(&peer.name, &self.kinds.probe(), body).await?;
-        Ok(ProbeReply::decode(&response).unwrap_or_default())
+    pub(super) async fn request_probe(&self, key: EndpointKey, peer: &Peer) -> Result<ProbeReply, PeerError> {
+        let call = RepeatProbe { component: self.component.clone() };
+        self.cluster.calls().ask(&call, &peer.name, &[vec![key], self.keys()].concat()).await
     }
 
     pub(super) fn respond_to_probes(self: &Arc<Self>) {
         let weak = Arc::downgrade(self);
-        self.cluster.on_request(&self.kinds.probe(), move |request: Bytes| {
+        let call = RepeatProbe { component: self.component.clone() };
+
+        self.cluster.calls().serve_on(&call, &self.runtime, move |peer_keys| {
             let transfers = weak.upgrade();
             async move {
-                // The handler runs on the runtime that sends heartbeats.
-                let transfers = transfers.ok_or("the component has stopped")?;
-                let endpoint = transfers.counterpart(&request);
-                let reply = transfers.runtime.spawn(async move { endpoint?.probe_for_peer().await }).await;
+                let endpoint = transfers.ok_or("the component has stopped")?.counterpart(&peer_keys);
+                let reply = async { endpoint?.probe_for_peer().await }.await;
 
-                let reply = reply.ok().flatten().ok_or("the component has no such endpoint on this node")?;
-                Ok(reply.encode())
+                Ok(reply.ok_or("the component has no such endpoint on this node")?)
             }
         });
     }
 
     /// Returns the endpoint that corresponds to the one in the request of a peer.
-    fn counterpart(&self, request: &[u8]) -> Option<Arc<Registered<P>>> {
-        let peer_keys = EndpointKey::decode_list(request);
+    fn counterpart(&self, peer_keys: &[EndpointKey]) -> Option<Arc<Registered<P>>> {
         let (peer_key, peer_keys) = peer_keys.split_first()?;
         let key = peer_key.counterpart(peer_keys, &self.keys())?;
 
@@ -270,6 +288,17 @@ mod tests {
     fn is_reached(status: u16, text: &str) -> bool {
         let response = Response::new(delivery::classify(status, text), status, text.to_owned());
         Reachability::from(response) == Reachability::Reached
+    }
+
+    #[test]
+    fn wire_format_is_stable() {
+        let keys = KeyList::encode(&vec![EndpointKey::from_hashes([1, 2, 3])]).unwrap();
+        assert_eq!(keys, [1_u64, 2, 3].map(u64::to_le_bytes).concat());
+        assert_eq!(KeyList::decode(keys), Ok(vec![EndpointKey::from_hashes([1, 2, 3])]));
+
+        let reply = ProbeReply::decode(Bytes::from_static(b"\x03\x01tenant")).unwrap();
+        assert!(reply.state == PeerState::Works && reply.reference.result == ProbeResult::Denied);
+        assert_eq!(ProbeReply::encode(&reply).unwrap(), b"\x03\x01tenant"[..]);
     }
 
     #[test]

@@ -4,9 +4,11 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
+use cluster::Rejection;
 use delivery::{DrainResult, Endpoint, Payload, Undelivered};
-use transfer::{Receiver, Router};
+use transfer::{Receiver, Reply, Router};
 
+use super::calls::SendFrame;
 use super::{Transfer, Transfers, pass_frame};
 use crate::endpoint_key::{EndpointKey, TransferScope};
 
@@ -26,8 +28,9 @@ impl<P: Payload> Transfer<P> {
         self.endpoint.rerouting.get_or_init(|| Rerouting { key, receiver: Receiver::routing(router) });
 
         let weak = Arc::downgrade(&self.transfers);
-        let kind = self.transfers.kinds.stream(key);
-        self.transfers.cluster.on_request(&kind, move |frame: Bytes| receive(weak.clone(), key, frame));
+        let Transfers { cluster, component, runtime, .. } = &*self.transfers;
+        let call = SendFrame { component: component.clone(), key };
+        cluster.calls().serve_on(&call, runtime, move |frame| receive(weak.clone(), key, frame));
         self
     }
 
@@ -54,7 +57,7 @@ async fn receive<P: Payload>(
     transfers: Weak<Transfers<P>>,
     key: EndpointKey,
     frame: Bytes,
-) -> Result<Bytes, String> {
+) -> Result<Reply, Rejection> {
     let transfers = transfers.upgrade().ok_or("the component has stopped")?;
 
     // The receiver of the oldest endpoint has seen the earlier frames of a stream, even if backends were
@@ -65,5 +68,5 @@ async fn receive<P: Payload>(
     });
     let (name, receiver) = found.ok_or("the component has no backend for this data on this node")?;
 
-    pass_frame(&transfers.runtime, &name, receiver, frame).await
+    pass_frame(&name, receiver, frame).await
 }

@@ -5,8 +5,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
-use cluster::{Cluster, Peer, RequestError};
+use cluster::{Cluster, Json, Peer, PeerCall, PeerError, Rejection};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -25,10 +24,25 @@ const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The key and the encoded cursor of some logs.
 pub(super) type ReportedPositions = Vec<(String, String)>;
 
+/// Returns the positions that have changed since a revision, or all of them.
+struct GetPositions {
+    component: String,
+}
+
+impl PeerCall for GetPositions {
+    const KIND: &str = "log.positions";
+    type Request = Json<Option<Revision>>;
+    type Response = Json<PositionReport>;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.component.clone())
+    }
+}
+
 /// Serves this node's positions, and polls those of its peers.
 pub(super) struct PeerPositions {
     cluster: Cluster,
-    kind: String,
+    call: GetPositions,
     /// The member list that `peers` reflects.
     members: Arc<Vec<Peer>>,
     peers: HashMap<String, PeerState>,
@@ -47,24 +61,20 @@ struct PeerState {
 
 struct PeerResponse {
     peer: String,
-    result: Result<Bytes, RequestError>,
+    result: Result<PositionReport, PeerError>,
 }
 
 impl PeerPositions {
     pub fn start(cluster: Cluster, component: &str, store: &Arc<Mutex<PositionStore>>) -> Self {
-        let kind = format!("log.positions {component}");
-
-        // The handler runs on the runtime that sends heartbeats.
-        let (store, runtime) = (Arc::downgrade(store), Handle::current());
-        cluster.on_request(&kind, move |request: Bytes| {
-            let store = store.clone();
-            let task = runtime.spawn(async move { respond(&store, &request) });
-            async move { task.await.map_err(|error| error.to_string())? }
-        });
+        let call = GetPositions { component: component.to_owned() };
+        let store = Arc::downgrade(store);
+        cluster
+            .calls()
+            .serve_on(&call, &Handle::current(), move |known| std::future::ready(report(&store, known)));
 
         Self {
             cluster,
-            kind,
+            call,
             members: Arc::default(),
             peers: HashMap::new(),
             polls: JoinSet::new(),
@@ -92,7 +102,7 @@ impl PeerPositions {
         let mut requests = Vec::new();
         for (name, peer) in &mut self.peers {
             if peer.revision.is_none() && !std::mem::replace(&mut peer.was_awaited, true) {
-                let request = request(self.cluster.clone(), self.kind.clone(), name.clone(), None);
+                let request = request(&self.cluster, &self.call, name.clone(), None);
                 requests.push(timeout(FIRST_REPORT_TIMEOUT, request));
             }
         }
@@ -107,7 +117,7 @@ impl PeerPositions {
 
         for (name, peer) in &mut self.peers {
             if !std::mem::replace(&mut peer.is_being_polled, true) {
-                let request = request(self.cluster.clone(), self.kind.clone(), name.clone(), peer.revision);
+                let request = request(&self.cluster, &self.call, name.clone(), peer.revision);
                 self.polls.spawn(attribution::inherit(request));
             }
         }
@@ -131,34 +141,29 @@ impl PeerPositions {
     fn record(&mut self, PeerResponse { peer, result }: PeerResponse) -> ReportedPositions {
         let Some(state) = self.peers.get_mut(&peer) else { return Vec::new() };
 
-        let report = match result {
-            Ok(body) => serde_json::from_slice::<PositionReport>(&body).map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
-        };
-
-        match report {
+        match result {
             Ok(PositionReport { revision, positions }) => {
                 state.revision = Some(revision);
                 positions
             }
             Err(error) => {
-                tracing::debug!(peer, error, "failed to copy the log positions of a peer");
+                tracing::debug!(peer, %error, "failed to copy the log positions of a peer");
                 Vec::new()
             }
         }
     }
 }
 
-async fn request(cluster: Cluster, kind: String, peer: String, known: Option<Revision>) -> PeerResponse {
-    let body = serde_json::to_vec(&known).unwrap_or_default();
-    let result = cluster.request(&peer, &kind, body.into()).await;
-
-    PeerResponse { peer, result }
+fn request(
+    cluster: &Cluster,
+    call: &GetPositions,
+    peer: String,
+    known: Option<Revision>,
+) -> impl Future<Output = PeerResponse> + use<> {
+    let response = cluster.calls().ask(call, &peer, &known);
+    async { PeerResponse { peer, result: response.await } }
 }
 
-fn respond(store: &Weak<Mutex<PositionStore>>, request: &[u8]) -> Result<Bytes, String> {
-    let known: Option<Revision> = serde_json::from_slice(request).map_err(|error| error.to_string())?;
-    let report = store.upgrade().ok_or("the component has stopped")?.lock().report(known);
-
-    serde_json::to_vec(&report).map(Bytes::from).map_err(|error| error.to_string())
+fn report(store: &Weak<Mutex<PositionStore>>, known: Option<Revision>) -> Result<PositionReport, Rejection> {
+    Ok(store.upgrade().ok_or("the component has stopped")?.lock().report(known))
 }

@@ -12,14 +12,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, MAX_BODY_BYTES, RequestError};
+use cluster::{Cluster, PeerCall, PeerError, Rejection, RequestOf, ResponseOf};
 use component::Setup;
 use model::source_state::SourceId;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 
+use super::calls::{Backup, Fetch, Offer, Restore, fit_response};
 use super::copies::{Audience, Copies, CopySender};
-use super::record::{self, Record, decode_ids, encode_id};
+use super::record::{self, Record};
 use super::{Admissions, Destination, restore_all};
 
 /// How often a node that holds a backup looks for lost peers. It must notice a loss before the leader divides
@@ -27,35 +28,6 @@ use super::{Admissions, Destination, restore_all};
 const LOSS_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// How often a node with peers looks for the owners of its waiting sources.
 const OFFER_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The requests between the nodes that have one limit.
-#[derive(Clone, Copy)]
-pub(super) enum Request {
-    /// A piece of a backup.
-    Backup,
-    /// A list of sources. The response lists those that are active on the node.
-    Offer,
-    /// A list of sources. The response has their waiting records, and those in backups.
-    Fetch,
-    /// A list of successors. The response has the records of their predecessors.
-    Predecessors,
-    /// Records to restore.
-    Series,
-}
-
-impl Request {
-    /// Returns the kind of the request for the limit with this name.
-    pub(super) fn kind(self, name: &str) -> String {
-        let prefix = match self {
-            Self::Backup => "limit.backup",
-            Self::Offer => "limit.offer",
-            Self::Fetch => "limit.fetch",
-            Self::Predecessors => "limit.predecessors",
-            Self::Series => "limit.series",
-        };
-        format!("{prefix} {name}")
-    }
-}
 
 /// A node's part in the recovery of one limit. It ends when this is dropped.
 pub(crate) struct Recovery(JoinHandle<()>);
@@ -68,12 +40,12 @@ impl Recovery {
             cluster: (*cluster).clone(),
             name: name.to_owned(),
             admissions,
-            backups: Copies::open(&cluster, setup, Request::Backup.kind(name)),
+            backups: Copies::open(&cluster, setup, Backup { limit: name.to_owned() }),
         });
 
-        member.respond_to(Request::Offer, Member::select_active);
-        member.respond_to(Request::Fetch, Member::find_records);
-        member.respond_to(Request::Series, Member::accept_records);
+        member.serve(&Offer { limit: name.to_owned() }, |member, offered| Ok(member.select_active(offered)));
+        member.serve(&Fetch { limit: name.to_owned() }, |member, sources| Ok(member.find_records(sources)));
+        member.serve(&Restore { limit: name.to_owned() }, |member, records| member.accept_records(&records));
 
         Some(Self(attribution::spawn(async move { member.run().await })))
     }
@@ -89,7 +61,7 @@ struct Member {
     cluster: Cluster,
     name: String,
     admissions: Arc<dyn Admissions>,
-    backups: Arc<Copies>,
+    backups: Arc<Copies<Backup>>,
 }
 
 impl Member {
@@ -98,25 +70,32 @@ impl Member {
         tokio::join!(self.send_backups(), self.restore_lost_peers(), self.offer_waiting());
     }
 
-    fn respond_to(self: &Arc<Self>, request: Request, respond: fn(&Self, &Bytes) -> Option<Bytes>) {
+    /// Responds on the blocking pool, because a request can have millions of series.
+    fn serve<C: PeerCall>(
+        self: &Arc<Self>,
+        call: &C,
+        respond: impl Fn(&Self, RequestOf<C>) -> Result<ResponseOf<C>, Rejection> + Send + Sync + 'static,
+    ) {
         let weak = Arc::downgrade(self);
-        respond_blocking(&self.cluster, &request.kind(&self.name), move |body| {
-            respond(&*weak.upgrade()?, body)
+        self.cluster.calls().serve_blocking(call, &Handle::current(), move |request| {
+            respond(&*weak.upgrade().ok_or("the component was removed")?, request)
         });
     }
 
-    fn select_active(&self, offered: &Bytes) -> Option<Bytes> {
+    fn select_active(&self, mut offered: Vec<SourceId>) -> Vec<SourceId> {
         let active = self.admissions.active_sources();
-        Some(decode_ids(offered).filter(|id| active.contains(id)).flat_map(encode_id).collect())
+        offered.retain(|id| active.contains(id));
+        offered
     }
 
-    fn accept_records(&self, records: &Bytes) -> Option<Bytes> {
-        restore_all(&*self.admissions, records).map(|()| Bytes::new())
+    fn accept_records(&self, records: &[Record]) -> Result<(), Rejection> {
+        let restored = records.iter().try_for_each(|record| self.admissions.restore(record));
+        restored.ok_or_else(|| "a record is malformed".into())
     }
 
     /// The records stay here until an offer has succeeded, because the response can be lost.
-    fn find_records(&self, requested: &Bytes) -> Option<Bytes> {
-        let sources: HashSet<SourceId> = decode_ids(requested).collect();
+    fn find_records(&self, requested: Vec<SourceId>) -> Vec<Record> {
+        let sources = HashSet::from_iter(requested);
 
         // The new owner can notice a loss before this node does. The backups are read first, because the
         // records of a lost peer move from there to the waiting ones.
@@ -126,7 +105,7 @@ impl Member {
         records.extend(self.admissions.waiting_records(&sources));
 
         // An offer delivers the records that do not fit.
-        Some(encode_response(&records))
+        fit_response(records)
     }
 
     async fn send_backups(&self) {
@@ -183,56 +162,22 @@ impl Member {
         }
     }
 
-    async fn offer(&self, peer: &str) -> Result<(), RequestError> {
-        let offered: Bytes = self.admissions.waiting_sources().into_iter().flat_map(encode_id).collect();
+    async fn offer(&self, peer: &str) -> Result<(), PeerError> {
+        let offered = self.admissions.waiting_sources();
         if offered.is_empty() {
             return Ok(());
         }
 
-        let response = self.cluster.request(peer, &Request::Offer.kind(&self.name), offered).await?;
-        let wanted: HashSet<SourceId> = decode_ids(&response).collect();
+        let calls = self.cluster.calls();
+        let wanted =
+            HashSet::from_iter(calls.ask(&Offer { limit: self.name.clone() }, peer, &offered).await?);
 
-        for piece in record::pieces(&self.admissions.waiting_records(&wanted)) {
-            self.cluster.request(peer, &Request::Series.kind(&self.name), piece).await?;
+        let restore = Restore { limit: self.name.clone() };
+        for records in record::divide(&self.admissions.waiting_records(&wanted)) {
+            calls.ask(&restore, peer, &records.to_vec()).await?;
         }
 
         self.admissions.release(&wanted);
         Ok(())
     }
-}
-
-/// Responds to the requests of a kind on the blocking pool. If `respond` returns `None`, the request fails.
-pub(super) fn respond_blocking(
-    cluster: &Cluster,
-    kind: &str,
-    respond: impl Fn(&Bytes) -> Option<Bytes> + Send + Sync + 'static,
-) {
-    // The handler runs on the runtime that sends heartbeats, and a request can have millions of series.
-    let runtime = Handle::current();
-    let respond = Arc::new(respond);
-
-    cluster.on_request(kind, move |body: Bytes| {
-        let respond = respond.clone();
-        let response = runtime.spawn_blocking(move || respond(&body));
-
-        async move {
-            let error = || "the component was removed or the request is malformed".to_owned();
-            response.await.ok().flatten().ok_or_else(error)
-        }
-    });
-}
-
-/// Encodes the records that fit into a response.
-pub(super) fn encode_response(records: &[Record]) -> Bytes {
-    let mut response = Vec::new();
-
-    for record in records {
-        let start = response.len();
-        record.encode(&mut response);
-
-        if response.len() > MAX_BODY_BYTES {
-            response.truncate(start);
-        }
-    }
-    response.into()
 }

@@ -52,9 +52,9 @@ impl Admissions for Counts {
     fn release(&self, _sources: &HashSet<SourceId>) {}
 }
 
-fn open_backups(cluster: &Cluster) -> Arc<Copies> {
+fn open_backups(cluster: &Cluster) -> Arc<Copies<Backup>> {
     let setup = Setup::detached("prometheus.limit.x", Path::new("/nowhere"), Services::default());
-    Copies::open(cluster, &setup, Request::Backup.kind("x"))
+    Copies::open(cluster, &setup, Backup { limit: "x".to_owned() })
 }
 
 fn start_member(cluster: &Cluster) -> (Recovery, Arc<Counts>) {

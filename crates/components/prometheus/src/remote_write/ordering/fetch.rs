@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::messages::{self, Request, Response};
+use super::messages::{Reply, Request};
 use super::witness::{Witness, witnessed};
 use super::{PeerClient, is_within_limit};
 
@@ -38,8 +38,7 @@ async fn fetch_backlog(peers: &PeerClient, peer: &Peer, witness: &Mutex<Witness>
         list_backlog: true,
         known_absent: None,
     };
-    let Ok(body) = peers.request(&peer.name, messages::encode(&request)).await else { return };
-    let Ok(response) = messages::decode::<Response>(&body) else { return };
+    let Ok(Reply::Oldest(response)) = peers.request(&peer.name, &request).await else { return };
 
     witness.lock().record_list(peer, response.backlog_sources.filter(is_within_limit), requested_at);
 }

@@ -15,7 +15,7 @@ use cluster::ownership::{Owner, StartReason};
 use futures_util::future::join_all;
 
 use super::PeerClient;
-use super::messages::{self, Request};
+use super::messages::{Reply, Request};
 
 /// After a partition, targets move for this long, and their previous owners may not have queried the other
 /// side yet.
@@ -75,7 +75,9 @@ fn previous_owner<'a>(target: &Owner, candidates: &[&'a Peer], since: SystemTime
 /// Returns those of `sources` that wait for other nodes on `node`, or all of them if it does not report that.
 async fn waiting_on(peers: &PeerClient, node: &str, sources: &[u64]) -> Vec<u64> {
     let request = Request::Waiting { address: peers.address(), sources: sources.to_vec() };
-    let response = peers.request_while_member(node, messages::encode(&request)).await;
 
-    response.ok().and_then(|body| messages::decode(&body).ok()).unwrap_or_else(|| sources.to_vec())
+    match peers.while_member(node, peers.request(node, &request)).await {
+        Ok(Reply::Waiting(waiting)) => waiting,
+        _ => sources.to_vec(),
+    }
 }

@@ -4,9 +4,25 @@
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use cluster::{Body, Json, Malformed, PeerCall};
 use remote_write::{Activity, BacklogReport};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+
+/// Exchanges the backlogs of a component's endpoints.
+#[derive(Clone)]
+pub(super) struct OrderingCall {
+    pub component: String,
+}
+
+impl PeerCall for OrderingCall {
+    const KIND: &str = "remote_write.ordering";
+    type Request = Json<Request>;
+    type Response = Reply;
+
+    fn scope(&self) -> Option<String> {
+        Some(self.component.clone())
+    }
+}
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -29,7 +45,7 @@ pub(super) enum Request {
         address: Address,
         sources: Vec<u64>,
     },
-    /// `node` leaves with undelivered samples on its disk. The response is empty.
+    /// `node` leaves with undelivered samples on its disk.
     KeepsBacklog {
         #[serde(flatten)]
         address: Address,
@@ -38,6 +54,35 @@ pub(super) enum Request {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         sources: Option<Vec<u64>>,
     },
+}
+
+/// The response to the [`Request`] of the same name. It has no tag, so its first byte identifies it.
+#[derive(Debug)]
+pub(super) enum Reply {
+    Oldest(Response),
+    Waiting(Vec<u64>),
+    /// An empty body.
+    KeepsBacklog,
+}
+
+impl Body for Reply {
+    type Value = Self;
+
+    fn encode(reply: &Self) -> Result<Bytes, Malformed> {
+        match reply {
+            Self::Oldest(response) => Json::<Response>::encode(response),
+            Self::Waiting(sources) => Json::<Vec<u64>>::encode(sources),
+            Self::KeepsBacklog => Ok(Bytes::new()),
+        }
+    }
+
+    fn decode(body: Bytes) -> Result<Self, Malformed> {
+        match body.first() {
+            None => Ok(Self::KeepsBacklog),
+            Some(b'[') => Json::<Vec<u64>>::decode(body).map(Self::Waiting),
+            Some(_) => Json::<Response>::decode(body).map(Self::Oldest),
+        }
+    }
 }
 
 /// The endpoint that a request is about.
@@ -120,24 +165,27 @@ impl Response {
     }
 }
 
-pub(super) fn encode(message: &impl Serialize) -> Bytes {
-    // Serialization fails only for maps with keys that are not strings, and the messages have no maps.
-    serde_json::to_vec(message).unwrap_or_default().into()
-}
-
-pub(super) fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
-    serde_json::from_slice(body).map_err(|error| format!("malformed ordering message: {error}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn response(body: &'static str) -> Response {
+        let Ok(Reply::Oldest(response)) = Reply::decode(body.into()) else { panic!("{body}") };
+        response
+    }
+
+    #[test]
+    fn replies_without_a_report_keep_their_encoding() {
+        assert_eq!(Reply::encode(&Reply::KeepsBacklog).unwrap(), "");
+        assert_eq!(Reply::encode(&Reply::Waiting(vec![7])).unwrap(), "[7]");
+        assert!(matches!(Reply::decode("[7]".into()), Ok(Reply::Waiting(sources)) if sources == [7]));
+    }
 
     #[test]
     fn transferred_samples_count_in_a_round_that_began_before_the_transfer_ended() {
         let body = r#"{"delivering":false,"failing":true,"stuck":false,"oldest":[[7,1]],"absent":[],
             "destination":3,"emptied_ms_ago":50}"#;
-        let mut response = decode::<Response>(body.as_bytes()).unwrap();
+        let mut response = response(body);
 
         response.omit_transferred(Duration::from_millis(50));
         assert_eq!(response.oldest, [(7, 1)]);
@@ -151,14 +199,15 @@ mod tests {
         let address = Address { endpoint: "e".to_owned(), keys: vec![[1, 2, 3]] };
         let request =
             Request::Oldest { address, sources: vec![u64::MAX], list_backlog: false, known_absent: None };
-        assert!(decode::<Request>(&encode(&request)).is_ok());
+        let encoded = Json::<Request>::encode(&request).unwrap();
+        assert!(Json::<Request>::decode(encoded.clone()).is_ok());
         assert_eq!(
-            encode(&request),
+            encoded,
             r#"{"oldest":{"endpoint":"e","keys":[[1,2,3]],"sources":[18446744073709551615]}}"#
         );
         let body = r#"{"delivering":false,"failing":true,"stuck":false,"oldest":[[7,-1]],
             "absent":[["a",1500]],"destination":3,"later":1}"#;
-        let (report, absent) = decode::<Response>(body.as_bytes()).unwrap().into_parts();
+        let (report, absent) = response(body).into_parts();
         assert_eq!(report, BacklogReport { activity: Activity::Failing, oldest: vec![(7, -1)] });
         assert_eq!(absent, [("a".to_owned(), Duration::from_millis(1500))]);
     }

@@ -16,9 +16,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
-use bytes::Bytes;
-use cluster::{Backlogs, Cluster, Peer, QueueId, RequestError, State};
-use futures_util::future::join_all;
+use cluster::{Backlogs, Cluster, Peer, PeerError, QueueId, Rejection, State};
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
 use remote_write::{
@@ -34,7 +32,7 @@ use tracing::Instrument as _;
 use super::destination::Destination;
 use absent::AbsentNodes;
 use flags::{BacklogFlags, FlaggingAdapter, Origin};
-use messages::{Address, Request, Response};
+use messages::{Address, OrderingCall, Reply, Request, Response};
 use rounds::OrderingTask;
 use witness::Witness;
 
@@ -72,8 +70,7 @@ pub(super) struct SampleOrdering {
 #[derive(Clone)]
 struct PeerClient {
     cluster: Cluster,
-    component: String,
-    kind: String,
+    call: OrderingCall,
     endpoint: String,
     key: EndpointKey,
     queue_id: QueueId,
@@ -98,16 +95,24 @@ impl PeerClient {
     fn may_be_behind(&self, backlogs: &Backlogs) -> bool {
         let running = self.endpoints.select(BacklogReporter::is_running);
         let local: Vec<QueueId> =
-            running.iter().map(|(name, _)| QueueId::new(&self.component, name)).collect();
+            running.iter().map(|(name, _)| QueueId::new(&self.call.component, name)).collect();
         backlogs.may_include(self.queue_id, &local)
     }
 
-    async fn request(&self, node: &str, body: Bytes) -> Result<Bytes, RequestError> {
-        self.cluster.request(node, &self.kind, body).await
+    fn request(
+        &self,
+        node: &str,
+        request: &Request,
+    ) -> impl Future<Output = Result<Reply, PeerError>> + use<> {
+        self.cluster.calls().ask(&self.call, node, request)
     }
 
-    /// Sends a request, and stops waiting for the response when the node is lost.
-    async fn request_while_member(&self, node: &str, body: Bytes) -> Result<Bytes, RequestError> {
+    /// Waits for a reply of `node` until that node is lost.
+    async fn while_member(
+        &self,
+        node: &str,
+        reply: impl Future<Output = Result<Reply, PeerError>>,
+    ) -> Result<Reply, PeerError> {
         let departure = async {
             sleep(rounds::MAX_INTERVAL).await;
             while self.cluster.peers().iter().any(|peer| peer.name == node) {
@@ -116,18 +121,14 @@ impl PeerClient {
         };
 
         tokio::select! {
-            response = self.request(node, body) => response,
-            () = departure => Err(RequestError::UnknownPeer(node.to_owned())),
+            reply = reply => reply,
+            () = departure => Err(PeerError::UnknownPeer(node.to_owned())),
         }
     }
 
     fn own_state(&self) -> State {
         self.cluster.peers().iter().find(|peer| peer.is_self).map_or(State::Viewer, |peer| peer.state)
     }
-}
-
-fn request_kind(component: &str) -> String {
-    format!("remote_write.ordering {component}")
 }
 
 /// The endpoints by name. The request handler owns them, so they outlive the component as the process exits.
@@ -160,12 +161,12 @@ impl SampleOrdering {
     /// Starts responding to peers for the component `id`.
     pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait, targets: TargetRegistry) -> Self {
         let endpoints = Arc::new(Endpoints::default());
-        let (handler_endpoints, runtime) = (endpoints.clone(), Handle::current());
-        cluster.on_request(&request_kind(id), move |body: Bytes| {
-            // A report scans the queue, which is too much work for the thread that sends heartbeats.
-            let endpoints = handler_endpoints.clone();
-            let response = runtime.spawn(async move { endpoints.respond(&body) });
-            async move { response.await.map_err(|_| "the node is shutting down".to_owned())? }
+        let handler_endpoints = endpoints.clone();
+
+        // A report scans the queue, which is too much work for the thread that sends heartbeats.
+        let call = OrderingCall { component: id.to_owned() };
+        cluster.calls().serve_on(&call, &Handle::current(), move |request| {
+            std::future::ready(handler_endpoints.respond(request))
         });
 
         let flags = Arc::new(BacklogFlags::new(cluster.clone()));
@@ -209,8 +210,7 @@ impl SampleOrdering {
 
         let peers = PeerClient {
             cluster: self.cluster.clone(),
-            component: self.component.clone(),
-            kind: request_kind(&self.component),
+            call: OrderingCall { component: self.component.clone() },
             endpoint: name.to_owned(),
             key: destination.key,
             queue_id: QueueId::new(&self.component, name),
@@ -271,10 +271,10 @@ impl Endpoints {
 
     /// Returns the endpoint that corresponds to one on another node. A running one takes precedence over the
     /// stopped one that it has replaced.
-    fn find(&self, address: &Address) -> Result<Arc<BacklogReporter>, String> {
+    fn find(&self, address: &Address) -> Result<Arc<BacklogReporter>, Rejection> {
         let running = self.find_among(address, BacklogReporter::is_running);
         let reporter = running.or_else(|| self.find_among(address, BacklogReporter::is_reporting));
-        reporter.ok_or_else(|| "the node has no such endpoint".to_owned())
+        reporter.ok_or_else(|| "the node has no such endpoint".into())
     }
 
     fn find_among(
@@ -293,12 +293,12 @@ impl Endpoints {
         candidates.map(|(_, reporter)| reporter).find(|reporter| reporter.destination.key == key)
     }
 
-    fn respond(&self, body: &[u8]) -> Result<Bytes, String> {
-        match messages::decode(body)? {
+    fn respond(&self, request: Request) -> Result<Reply, Rejection> {
+        match request {
             Request::Oldest { sources, .. } | Request::Waiting { sources, .. }
                 if sources.len() > MAX_ROUND_SOURCES =>
             {
-                Err("the request has too many sources".to_owned())
+                Err("the request has too many sources".into())
             }
             Request::Oldest { address, sources, list_backlog, known_absent } => {
                 let reporter = self.find(&address)?;
@@ -310,12 +310,12 @@ impl Endpoints {
                 if let Some(known) = known_absent {
                     response.absent_backlogs = reporter.witness.lock().share(&known, Instant::now());
                 }
-                Ok(messages::encode(&response))
+                Ok(Reply::Oldest(response))
             }
             Request::Waiting { address, mut sources } => {
                 let waiting = self.find(&address)?.waiting_sources().ok_or("the holds are unknown")?;
                 sources.retain(|source| waiting.contains(source));
-                Ok(messages::encode(&sources))
+                Ok(Reply::Waiting(sources))
             }
             Request::KeepsBacklog { address, node, sources } => {
                 let reporter = self.find(&address)?;
@@ -323,7 +323,7 @@ impl Endpoints {
                     reporter.witness.lock().record_absent(node.clone(), sources, Instant::now());
                 }
                 reporter.absent.lock().expect_return(node, Instant::now());
-                Ok(Bytes::new())
+                Ok(Reply::KeepsBacklog)
             }
         }
     }
@@ -471,10 +471,9 @@ impl OrderingRegistration {
             return;
         };
         let sources = self.reporter.backlog_sources();
-        let body = messages::encode(&Request::KeepsBacklog { address: self.peers.address(), node, sources });
+        let request = Request::KeepsBacklog { address: self.peers.address(), node, sources };
 
-        let others = members.iter().filter(|peer| !peer.is_self);
-        let requests = join_all(others.map(|peer| self.peers.request(&peer.name, body.clone())));
+        let requests = self.peers.cluster.calls().ask_others(&self.peers.call, &request);
         if timeout(ANNOUNCE_TIMEOUT, requests).await.is_err() {
             tracing::debug!("timed out notifying peers of the remaining backlog");
         }

@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Peer, REQUEST_TIMEOUT, RequestError, State};
+use cluster::{Peer, PeerError, REQUEST_TIMEOUT, State};
 use futures_util::future::join_all;
 use pacing::{Backoff, Jitter};
 use remote_write::{Activity, Coordinator, Decision, Delivery, EndpointQueue, PeerState, Round, Route};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::messages::{self, Request, Response};
+use super::messages::{Reply, Request};
 use super::{BacklogReporter, PeerClient, absent, handover};
 
 /// The interval between rounds while the limits advance. It doubles up to [`MAX_INTERVAL`] while they do not.
@@ -220,15 +220,18 @@ impl OrderingTask {
         max_wait: Duration,
     ) -> Reports {
         let cluster = &self.peers.cluster;
-        let body = messages::encode(&Request::Oldest {
+        let request = Request::Oldest {
             address: self.peers.address(),
             sources: round.sources.clone(),
             list_backlog: false,
             known_absent: Some(self.reporter.witness.lock().listed_nodes()),
-        });
+        };
         let others = || members.iter().filter(|member| !member.is_self);
-        let requests =
-            others().map(|peer| timeout(max_wait, self.peers.request_while_member(&peer.name, body.clone())));
+        let names: Vec<&str> = others().map(|peer| peer.name.as_str()).collect();
+        let replies = cluster.calls().ask_each(&self.peers.call, &names, &request);
+        let requests = others()
+            .zip(replies)
+            .map(|(peer, reply)| timeout(max_wait, self.peers.while_member(&peer.name, reply)));
 
         let requested_at = Instant::now();
         let responses = join_all(requests).await;
@@ -238,9 +241,9 @@ impl OrderingTask {
         let mut absent = absent.to_vec();
         let mut is_own_destination_failing = false;
         for (peer, response) in others().zip(responses) {
-            let response = response.unwrap_or(Err(RequestError::TimedOut));
-            let state = match response.map(|body| messages::decode::<Response>(&body)) {
-                Ok(Ok(mut response)) => {
+            let response = response.unwrap_or(Err(PeerError::TimedOut));
+            let state = match response {
+                Ok(Reply::Oldest(mut response)) => {
                     let absent_backlogs = std::mem::take(&mut response.absent_backlogs);
                     self.reporter.witness.lock().inherit(absent_backlogs, Instant::now());
                     response.omit_transferred(requested_at.elapsed());
@@ -264,9 +267,9 @@ impl OrderingTask {
                     }
                 }
                 // The peer lacks the endpoint.
-                Err(RequestError::Failed(_)) if !is_loading(peer) => continue,
-                Ok(Err(_)) | Err(_) if self.may_be_behind(peer) => PeerState::Unresponsive,
-                Ok(Err(_)) | Err(_) => PeerState::UnresponsiveWithoutBacklog,
+                Err(PeerError::Rejected(_)) if !is_loading(peer) => continue,
+                _ if self.may_be_behind(peer) => PeerState::Unresponsive,
+                _ => PeerState::UnresponsiveWithoutBacklog,
             };
             states.insert(peer.name.clone(), state);
         }

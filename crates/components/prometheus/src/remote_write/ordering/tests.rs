@@ -2,8 +2,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
+use bytes::Bytes;
 use cluster::ownership::{KeySpec, StartReason};
-use cluster::{ClaimEvent, Clock, Config, memory::Network};
+use cluster::{ClaimEvent, Clock, Config, PeerCall, memory::Network};
 use model::flow::Downstream as _;
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
@@ -17,6 +18,14 @@ use crate::remote_write::{Arguments, config};
 
 const TARGET: u64 = 7;
 const FOREVER: Duration = Duration::from_secs(3600);
+
+struct MockTransfer;
+
+impl PeerCall for MockTransfer {
+    const KIND: &str = "transfer";
+    type Request = ();
+    type Response = ();
+}
 
 /// One node's connection to the receiver.
 #[derive(Clone)]
@@ -291,7 +300,7 @@ async fn node_that_crashes_right_after_a_transfer_is_awaited() {
     // These are the steps of the receiving side of a transfer.
     let adapter = recipient.ordering.backlog_adapter(&recipient.delivery);
     let queue = recipient.delivery.queue();
-    recipient.cluster.on_request("transfer", move |_| {
+    recipient.cluster.calls().serve(&MockTransfer, move |()| {
         let mut batches = vec![QueuedBatch::from(testkit::samples(TARGET, 1, &[1.0]))];
         adapter.admit(&mut batches).unwrap();
         queue.adopt(batches).unwrap();
@@ -299,10 +308,10 @@ async fn node_that_crashes_right_after_a_transfer_is_awaited() {
         let queue = queue.clone();
         async move {
             queue.persist_adopted().await;
-            Ok(Bytes::new())
+            Ok(())
         }
     });
-    while sender.cluster.request("n2", "transfer", Bytes::new()).await.is_err() {
+    while sender.cluster.calls().ask(&MockTransfer, "n2", &()).await.is_err() {
         sleep(Duration::from_millis(10)).await;
     }
     recipient.crash().await;
@@ -513,7 +522,7 @@ async fn handed_over_target_waits_for_a_silent_member_only_if_its_previous_owner
 
     // This node is behind, and sends heartbeats but no reports.
     let silent = nodes.start_cluster(1, &[2]);
-    silent.on_request(&request_kind("x"), |_| std::future::pending::<Result<Bytes, String>>());
+    silent.calls().serve(&OrderingCall { component: "x".to_owned() }, |_| std::future::pending());
     silent.publish_backlog(QueueId::new("x", "e"));
     silent.participate();
     for node in [&b, &c] {

@@ -4,15 +4,15 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use bytes::Bytes;
-use cluster::{Cluster, Peer, RequestError, State};
+use cluster::{Cluster, Peer, PeerCall, PeerError, RequestOf, ResponseOf, State};
 use futures_util::stream::{FuturesOrdered, StreamExt as _};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::registry::{Claim, ClaimQuery};
 use super::table::{ClaimStatus, ClaimTable, QueryScope};
-use super::wire;
+use super::wire::{self, GetDigest, Resolve};
 
 /// How often the node sends queries while it has any. New targets of one interval share a request.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -32,27 +32,15 @@ fn process_id(peer: &Peer) -> ProcessId {
 
 /// Registers the request handlers.
 pub(super) fn serve(cluster: &Cluster, table: &Arc<Mutex<ClaimTable>>) {
-    handle(cluster, wire::DIGEST, table, |table, _| Some(wire::encode_digest(&table.digest())));
-    handle(cluster, wire::RESOLVE, table, |table, body| {
-        let queries = wire::decode_queries(body)?;
-        Some(wire::encode_claims(&table.resolve(&queries, Instant::now())))
-    });
-}
+    // Gossip must not wait for the lock.
+    let runtime = Handle::current();
 
-fn handle(
-    cluster: &Cluster,
-    kind: &str,
-    table: &Arc<Mutex<ClaimTable>>,
-    respond: fn(&mut ClaimTable, &[u8]) -> Option<Bytes>,
-) {
+    let digested = table.clone();
+    cluster.calls().serve_blocking(&GetDigest, &runtime, move |()| Ok(digested.lock().digest()));
+
     let table = table.clone();
-    cluster.on_request(kind, move |body: Bytes| {
-        let table = table.clone();
-        // Handlers share a thread with gossip, which must not wait for the lock.
-        async move {
-            let response = tokio::task::spawn_blocking(move || respond(&mut table.lock(), &body)).await;
-            response.ok().flatten().ok_or_else(|| "malformed claim request".to_owned())
-        }
+    cluster.calls().serve_blocking(&Resolve, &runtime, move |queries| {
+        Ok(table.lock().resolve(&queries, Instant::now()))
     });
 }
 
@@ -108,32 +96,26 @@ async fn wait_for_work(cluster: &Cluster, peers: &Arc<Vec<Peer>>, table: &Mutex<
     }
 }
 
-async fn request(cluster: &Cluster, peer: &Peer, kind: &str, body: Bytes) -> Result<Bytes, RequestError> {
-    timeout(TIMEOUT, cluster.request(&peer.name, kind, body)).await.unwrap_or(Err(RequestError::TimedOut))
-}
-
-fn malformed() -> RequestError {
-    RequestError::Failed("malformed claim response".to_owned())
-}
-
-async fn compare(
+fn request<C: PeerCall>(
     cluster: &Cluster,
-    coordinator: &Peer,
-    table: &Mutex<ClaimTable>,
-) -> Result<(), RequestError> {
+    peer: &Peer,
+    call: &C,
+    request: &RequestOf<C>,
+) -> impl Future<Output = Result<ResponseOf<C>, PeerError>> + use<C> {
+    let response = cluster.calls().ask(call, &peer.name, request);
+    async { timeout(TIMEOUT, response).await.unwrap_or(Err(PeerError::TimedOut)) }
+}
+
+async fn compare(cluster: &Cluster, coordinator: &Peer, table: &Mutex<ClaimTable>) -> Result<(), PeerError> {
     if !coordinator.is_self {
-        let response = request(cluster, coordinator, wire::DIGEST, Bytes::new()).await?;
-        table.lock().compare(&wire::decode_digest(&response).ok_or_else(malformed)?);
+        let digest = request(cluster, coordinator, &GetDigest, &()).await?;
+        table.lock().compare(&digest);
     }
     Ok(())
 }
 
 /// Sends the queries that are due, in as many requests as necessary.
-async fn resolve(
-    cluster: &Cluster,
-    coordinator: &Peer,
-    table: &Mutex<ClaimTable>,
-) -> Result<(), RequestError> {
+async fn resolve(cluster: &Cluster, coordinator: &Peer, table: &Mutex<ClaimTable>) -> Result<(), PeerError> {
     loop {
         let (ids, queries): (Vec<_>, Vec<ClaimQuery>) = table
             .lock()
@@ -167,9 +149,9 @@ async fn request_claims(
     cluster: &Cluster,
     peer: &Peer,
     queries: &[ClaimQuery],
-) -> Result<Vec<Claim>, RequestError> {
-    let response = request(cluster, peer, wire::RESOLVE, wire::encode_queries(queries)).await?;
-    wire::decode_claims(&response).filter(|claims| claims.len() == queries.len()).ok_or_else(malformed)
+) -> Result<Vec<Claim>, PeerError> {
+    let claims = request(cluster, peer, &Resolve, &queries.to_vec()).await?;
+    if claims.len() == queries.len() { Ok(claims) } else { Err(wire::malformed().into()) }
 }
 
 /// Resolves pending targets provisionally with the oldest peer that responds, which will be the coordinator

@@ -4,17 +4,31 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
+use cluster::{Body, Malformed, PeerCall};
 
 use super::registry::{Claim, ClaimQuery};
 use super::table::{BUCKETS, Digest};
 
-/// The request kind for the coordinator's [`Digest`]. The request has no body.
-pub(super) const DIGEST: &str = "scrape.claims.digest";
-/// The request kind that resolves queries to claims.
-pub(super) const RESOLVE: &str = "scrape.claims.resolve";
-
 /// The maximum number of queries in a request.
 pub(super) const MAX_QUERIES: usize = 2_048;
+
+/// Returns the coordinator's [`Digest`].
+pub(super) struct GetDigest;
+
+impl PeerCall for GetDigest {
+    const KIND: &str = "scrape.claims.digest";
+    type Request = ();
+    type Response = DigestBody;
+}
+
+/// Resolves queries to claims.
+pub(super) struct Resolve;
+
+impl PeerCall for Resolve {
+    const KIND: &str = "scrape.claims.resolve";
+    type Request = QueryList;
+    type Response = ClaimList;
+}
 
 #[derive(Default)]
 struct Writer {
@@ -61,58 +75,86 @@ impl Reader<'_> {
     }
 }
 
-fn decode_all<'a, T>(bytes: &'a [u8], read: impl Fn(&mut Reader<'a>) -> Option<T>) -> Option<Vec<T>> {
+fn decode_all<'a, T>(
+    bytes: &'a [u8],
+    read: impl Fn(&mut Reader<'a>) -> Option<T>,
+) -> Result<Vec<T>, Malformed> {
     let mut reader = Reader { bytes, domains: Vec::new() };
     let mut items = Vec::new();
     while !reader.bytes.is_empty() && items.len() < MAX_QUERIES {
-        items.push(read(&mut reader)?);
+        items.push(read(&mut reader).ok_or_else(malformed)?);
     }
-    reader.bytes.is_empty().then_some(items)
+    reader.bytes.is_empty().then_some(items).ok_or_else(malformed)
 }
 
-pub(super) fn encode_queries(queries: &[ClaimQuery]) -> Bytes {
-    let mut writer = Writer::default();
-    for query in queries {
-        writer.claim(&query.natural);
-        writer.claim(&query.current);
-        writer.bytes.put_u64(query.series);
-        writer.bytes.put_u64(query.path);
-        writer.bytes.put_u8(query.competing_claims.len() as u8);
-        query.competing_claims.iter().for_each(|rival| writer.claim(rival));
+pub(super) fn malformed() -> Malformed {
+    Malformed::new("malformed claim message")
+}
+
+pub(super) struct QueryList;
+
+impl Body for QueryList {
+    type Value = Vec<ClaimQuery>;
+
+    fn encode(queries: &Self::Value) -> Result<Bytes, Malformed> {
+        let mut writer = Writer::default();
+        for query in queries {
+            writer.claim(&query.natural);
+            writer.claim(&query.current);
+            writer.bytes.put_u64(query.series);
+            writer.bytes.put_u64(query.path);
+            writer.bytes.put_u8(query.competing_claims.len() as u8);
+            query.competing_claims.iter().for_each(|rival| writer.claim(rival));
+        }
+        Ok(writer.bytes.into())
     }
-    writer.bytes.into()
+
+    fn decode(body: Bytes) -> Result<Self::Value, Malformed> {
+        decode_all(&body, Reader::query)
+    }
 }
 
-pub(super) fn decode_queries(bytes: &[u8]) -> Option<Vec<ClaimQuery>> {
-    decode_all(bytes, Reader::query)
+pub(super) struct ClaimList;
+
+impl Body for ClaimList {
+    type Value = Vec<Claim>;
+
+    fn encode(claims: &Self::Value) -> Result<Bytes, Malformed> {
+        let mut writer = Writer::default();
+        claims.iter().for_each(|claim| writer.claim(claim));
+        Ok(writer.bytes.into())
+    }
+
+    fn decode(body: Bytes) -> Result<Self::Value, Malformed> {
+        decode_all(&body, Reader::claim)
+    }
 }
 
-pub(super) fn encode_claims(claims: &[Claim]) -> Bytes {
-    let mut writer = Writer::default();
-    claims.iter().for_each(|claim| writer.claim(claim));
-    writer.bytes.into()
-}
+pub(super) struct DigestBody;
 
-pub(super) fn decode_claims(bytes: &[u8]) -> Option<Vec<Claim>> {
-    decode_all(bytes, Reader::claim)
-}
+impl Body for DigestBody {
+    type Value = Digest;
 
-pub(super) fn encode_digest(digest: &[u64]) -> Bytes {
-    digest.iter().flat_map(|checksum| checksum.to_be_bytes()).collect()
-}
+    fn encode(digest: &Self::Value) -> Result<Bytes, Malformed> {
+        Ok(digest.iter().flat_map(|checksum| checksum.to_be_bytes()).collect())
+    }
 
-pub(super) fn decode_digest(bytes: &[u8]) -> Option<Digest> {
-    decode_all(bytes, |reader| reader.bytes.try_get_u64().ok()).filter(|digest| digest.len() == BUCKETS)
+    fn decode(body: Bytes) -> Result<Self::Value, Malformed> {
+        let digest = decode_all(&body, |reader| reader.bytes.try_get_u64().ok())?;
+        (digest.len() == BUCKETS).then_some(digest).ok_or_else(malformed)
+    }
 }
 
 /// Fuzzing entry point for claim messages.
 pub fn fuzz(data: &[u8]) {
-    drop(decode_digest(data));
-    if let Some(queries) = decode_queries(data) {
-        assert!(decode_queries(&encode_queries(&queries)).is_some());
+    let body = Bytes::copy_from_slice(data);
+
+    drop(DigestBody::decode(body.clone()));
+    if let Ok(queries) = QueryList::decode(body.clone()) {
+        assert!(QueryList::encode(&queries).and_then(QueryList::decode).is_ok());
     }
-    if let Some(claims) = decode_claims(data) {
-        assert!(decode_claims(&encode_claims(&claims)).is_some());
+    if let Ok(claims) = ClaimList::decode(body) {
+        assert!(ClaimList::encode(&claims).and_then(ClaimList::decode).is_ok());
     }
 }
 
@@ -141,16 +183,17 @@ mod tests {
     proptest! {
         #[test]
         fn queries_round_trip(queries in prop::collection::vec(queries(), 1..5)) {
-            let bytes = encode_queries(&queries);
-            prop_assert_eq!(decode_queries(&bytes[..bytes.len() - 1]), None);
-            prop_assert_eq!(decode_queries(&bytes), Some(queries));
+            let bytes = QueryList::encode(&queries).unwrap();
+            prop_assert_eq!(QueryList::decode(bytes.slice(..bytes.len() - 1)), Err(malformed()));
+            prop_assert_eq!(QueryList::decode(bytes), Ok(queries));
         }
 
         #[test]
         fn decoded_size_is_bounded_by_input_size(bytes in prop::collection::vec(0..3_u8, 0..200)) {
-            prop_assert!(decode_queries(&bytes).is_none_or(|queries| queries.len() * 41 <= bytes.len()));
-            prop_assert!(decode_claims(&bytes).is_none_or(|claims| claims.len() * 12 <= bytes.len()));
-            prop_assert_eq!(decode_digest(&bytes), None);
+            let bytes = Bytes::from(bytes);
+            prop_assert!(QueryList::decode(bytes.clone()).unwrap_or_default().len() * 41 <= bytes.len());
+            prop_assert!(ClaimList::decode(bytes.clone()).unwrap_or_default().len() * 12 <= bytes.len());
+            prop_assert_eq!(DigestBody::decode(bytes), Err(malformed()));
         }
     }
 
@@ -158,6 +201,6 @@ mod tests {
     fn wire_format_is_stable() {
         let claim = Claim { key: 1, domain: "a".into() };
         let bytes = b"\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01a\0\0\0\0\0\0\0\x01\0\0\0\0";
-        assert_eq!(&encode_claims(&[claim.clone(), claim])[..], bytes);
+        assert_eq!(&ClaimList::encode(&vec![claim.clone(), claim]).unwrap()[..], bytes);
     }
 }

@@ -153,8 +153,9 @@ fn crash(network: &Network, index: u8) {
 /// Waits until `holder` has a backup of all targets of `owner`, for both limits.
 async fn wait_for_backups(owner: &Cluster, holder: &Cluster) {
     let has_record = async |name: &str, key: u64| {
-        let id: Vec<u8> = key.to_be_bytes().into_iter().chain([0; 4]).collect();
-        let response = holder.request(holder.node_name(), &format!("limit.fetch {name}"), id.into()).await;
+        let call = crate::admissions::Fetch { limit: name.to_owned() };
+        let sources = vec![SourceId { key, replica: 0 }];
+        let response = holder.calls().ask(&call, holder.node_name(), &sources).await;
         !response.unwrap().is_empty()
     };
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::PeerCall;
 use cluster::ownership::Phase;
 use component::exporter::SelfMetrics;
 use tokio::sync::mpsc;
@@ -285,6 +286,14 @@ async fn clustered_scrape_of_host_exporter_is_reported() {
     }
 }
 
+struct AnyClaimQuery;
+
+impl PeerCall for AnyClaimQuery {
+    const KIND: &str = "scrape.claims.resolve";
+    type Request = ();
+    type Response = ();
+}
+
 #[tokio::test]
 async fn new_node_learns_inherited_claims_while_the_coordinator_is_silent() {
     let changed: &[ComponentSpec] = &[("a", 0..TARGETS, "metrics_path = \"/other\"")];
@@ -294,7 +303,7 @@ async fn new_node_learns_inherited_claims_while_the_coordinator_is_silent() {
     nodes.load(1, changed);
     nodes.wait_for_scrapes(2).await;
 
-    nodes.nodes[0].cluster.on_request("scrape.claims.resolve", |_| std::future::pending());
+    nodes.nodes[0].cluster.calls().serve(&AnyClaimQuery, |()| std::future::pending());
     nodes.add_node(changed).await;
     nodes.wait_for_scrapes(20).await;
 
