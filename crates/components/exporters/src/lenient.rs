@@ -1,4 +1,4 @@
-//! An adapter for exporters that were placeholders in earlier releases, where any arguments loaded.
+//! An adapter for exporters whose invalid arguments must not keep the other components from loading.
 //!
 //! If the exporter cannot be created, the configuration still loads. The component is then unhealthy and
 //! exports no targets.

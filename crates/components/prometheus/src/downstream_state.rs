@@ -1,8 +1,7 @@
 //! Adds the state of downstream components to the handover state of a target or a partition.
 //!
 //! The format is `3 │ count u32 │ count × (name length u32 │ name │ state length u32 │ state) │ the engine's
-//! state`, with big-endian numbers. Without downstream state, the engine's state (version 2) is sent alone,
-//! because earlier releases reject other versions.
+//! state`, with big-endian numbers. Without downstream state, the engine's state (version 2) is sent alone.
 
 use bytes::{BufMut as _, Bytes};
 use cluster::ownership::MAX_STATE_BYTES;

@@ -55,10 +55,10 @@ pub enum HealthCause {
 
 /// Whether an unhealthy component makes `/-/healthy` fail, ordered by severity.
 ///
-/// Deployments use that route as a probe, so it must keep succeeding where a released version let it succeed.
+/// Deployments use that route as a probe, so it ignores the faults that the page on the HTTP API lists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProbeEffect {
-    /// The route ignores the component. Its peer is unavailable, but version 1.0.0 did not detect this case.
+    /// The route ignores the component. The cause is outside the process, so a restart would not fix it.
     Passes,
     /// The route fails.
     #[default]

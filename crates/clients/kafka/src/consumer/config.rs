@@ -120,7 +120,8 @@ impl ConsumerConfig {
             }
         }
 
-        // Version 1.0.0 used `roundrobin` for `cooperative-sticky`, and may still be in the group.
+        // A group keeps an eager strategy for as long as any member uses one. Without this fallback, a rollout
+        // from `roundrobin` to `cooperative-sticky` would lock its new members out.
         let eager = if eager.is_empty() { "roundrobin".to_owned() } else { eager.join(",") };
         let cooperative = "cooperative-sticky".to_owned();
         match self.assignors.iter().position(|assignor| *assignor == Assignor::CooperativeSticky) {

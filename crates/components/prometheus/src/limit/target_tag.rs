@@ -2,8 +2,8 @@
 
 use model::Batch;
 
-/// The low seven bytes of a target's ID. They fit into the padding of a series' entry, and releases up to
-/// 1.1.0 read them as an empty list of hashes. The default is an unknown target.
+/// The low seven bytes of a target's ID. They fit into the padding of a series' entry. The default is an
+/// unknown target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct TargetTag([u8; 7]);
 

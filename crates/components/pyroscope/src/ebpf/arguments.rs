@@ -137,7 +137,8 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Returns the arguments that prevent profiling. They are not errors, because earlier releases load them.
+    /// Returns the arguments that prevent profiling. They are warnings, so that the other components still
+    /// load.
     pub(super) fn problems(&self) -> Vec<(&'static str, String)> {
         let mut problems = Vec::new();
         let mut add = |name: &'static str, rule: &str| {

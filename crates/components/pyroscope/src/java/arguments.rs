@@ -63,8 +63,8 @@ fn disabled_by(name: &'static str, check: Result<(), String>) -> Vec<(&'static s
 }
 
 impl Arguments {
-    /// Returns the reason why the arguments prevent profiling. It is not an error at load time, because
-    /// earlier releases load such arguments.
+    /// Returns the reason why the arguments prevent profiling. It is not an error at load time, so that
+    /// the other components still load.
     pub(super) fn problem(&self) -> Option<String> {
         let warning = self.warnings().pop().or_else(|| self.profiling_config.warnings().pop());
         warning.map(|(_, message)| message)

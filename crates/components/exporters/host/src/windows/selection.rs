@@ -1,7 +1,7 @@
 //! Builds the collectors that the arguments select, and describes the settings that cannot be honored.
 //!
 //! Those settings are warnings and not errors, because Alloy accepts them on other systems than Windows, and
-//! released versions of the collector accepted them everywhere.
+//! the supported collectors of such a configuration can still run.
 
 use std::collections::BTreeSet;
 

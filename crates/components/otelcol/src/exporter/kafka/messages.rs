@@ -12,7 +12,7 @@ use crate::exporter::resource_groups::group_by_resource;
 use crate::exporter::route::digest;
 
 /// Starts the line that names the topic among the queued metadata. The line only separates the queues of the
-/// topics. It has no `: `, so that everything that reads the metadata ignores it, also in version 1.0.0.
+/// topics. It has no `: `, so that everything that reads the metadata ignores it.
 const TOPIC_LINE: &str = "topic=";
 
 /// The encoding of message values.
