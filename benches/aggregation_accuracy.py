@@ -9,19 +9,19 @@ intervals that a query at the current time has returned for the steady targets.
 """
 
 import argparse
-import asyncio
 import json
+import math
+import os
 import random
-import socket
-import subprocess
-import tempfile
-import threading
+import signal
 import time
 import urllib.parse
-import urllib.request
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, suppress
+from http import HTTPStatus
 from pathlib import Path
+
+from support.process import executable, fetch, free_address, open_workspace
+from support.server import response, serve
 
 INTERVALS = (10, 60)
 WARM_UP_SECONDS = 360
@@ -72,46 +72,18 @@ def target_groups(address, interval):
     for workload, count in WORKLOADS.items():
         for instance in (instance_of(workload, number) for number in range(count)):
             labels = {"__metrics_path__": f"/{interval}/{workload}/{instance}", "workload": workload, "instance": instance}
-            yield {"targets": [address], "labels": labels}
-
-
-async def respond(reader, writer):
-    """Serves the list of targets at /INTERVAL, and each target below it."""
-    address = "{}:{}".format(*writer.get_extra_info("sockname"))
-
-    with closing(writer), suppress(ConnectionError, asyncio.IncompleteReadError):
-        while request := await reader.readuntil(b"\r\n\r\n"):
-            interval, *target = request.split()[1].decode().strip("/").split("/")
-            body = page(*target, int(interval)) if target else json.dumps(list(target_groups(address, interval)))
-
-            status = "200 OK" if body else "503 Service Unavailable"
-            media_type = "text/plain" if target else "application/json"
-            writer.write(f"HTTP/1.1 {status}\r\nContent-Type: {media_type}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
-
-
-def serve_targets():
-    """Returns the URL of the targets. A thread for each of their connections would stall on a busy machine."""
-    loop = asyncio.new_event_loop()
-    server = loop.run_until_complete(asyncio.start_server(respond, "127.0.0.1", 0, backlog=1024))
-
-    threading.Thread(target=loop.run_forever, daemon=True).start()
-    return f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
-
-
-def free_address():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
+            yield {"targets": [str(address)], "labels": labels}
 
 
 class Bench:
     """The targets, Prometheus and vmagent."""
 
-    def __init__(self, options, stack):
-        self.stack = stack
-        self.directory = Path(options.directory or stack.enter_context(tempfile.TemporaryDirectory()))
+    def __init__(self, options, workspace):
+        self.workspace = workspace
         self.prometheus = free_address()
         self.write_url = f"http://{self.prometheus}/api/v1/write"
-        self.targets = serve_targets()
+        self.targets_address = serve(self.respond, workspace.cleanup)
+        self.targets = f"http://{self.targets_address}"
 
         self.spawn(
             "prometheus",
@@ -121,6 +93,15 @@ class Bench:
             "--web.enable-remote-write-receiver",
         )
         self.start_vmagent(options.vmagent)
+
+    def respond(self, path, _body):
+        """Serves the list of targets at /INTERVAL, and each target below it."""
+        interval, *target = path.strip("/").split("/")
+        if not target:
+            return response("application/json", json.dumps(list(target_groups(self.targets_address, interval))).encode())
+
+        body = page(*target, int(interval)).encode()
+        return response("text/plain", body, status=HTTPStatus.OK if body else HTTPStatus.SERVICE_UNAVAILABLE)
 
     def start_vmagent(self, binary):
         rule = {"without": ["instance", "id"], "outputs": ["total"], "keep_metric_names": True}
@@ -149,22 +130,15 @@ class Bench:
         return self.write(name, json.dumps({"scrape_configs": jobs}))
 
     def write(self, name, text):
-        (self.directory / name).write_text(text)
-        return name
+        return str(self.workspace.write(name, text))
 
     def spawn(self, name, *command):
-        with open(self.directory / f"{name}.log", "a") as log:
-            process = subprocess.Popen(command, cwd=self.directory, stdout=log, stderr=log)
-
-        self.stack.callback(process.wait)
-        self.stack.callback(process.kill)
-        return process
+        return self.workspace.spawn(name, command, **os.environ)
 
     def percentages(self, interval, workload, seconds):
         """Returns the current rate of each agent, relative to the real one."""
         query = f'sum by (agent) (rate(requests_total{{job="{interval}", workload="{workload}"}}[{seconds}s]))'
-        with urllib.request.urlopen(f"http://{self.prometheus}/api/v1/query?query={urllib.parse.quote(query)}") as response:
-            results = json.load(response)["data"]["result"]
+        results = json.loads(fetch(self.prometheus, f"/api/v1/query?query={urllib.parse.quote(query)}"))["data"]["result"]
 
         real = SERIES * WORKLOADS[workload]
         return {result["metric"].get("agent", "raw"): 100 * float(result["value"][1]) / real for result in results}
@@ -205,7 +179,7 @@ class Cluster:
     def __init__(self, bench, name, binary):
         self.bench = bench
         self.name = name
-        self.addresses = [free_address() for _ in range(4)]
+        self.addresses = [str(free_address()) for _ in range(4)]
         self.nodes = {}
 
         pipelines = (PIPELINE.format(interval=each, targets=bench.targets, name=name, url=bench.write_url) for each in INTERVALS)
@@ -220,9 +194,7 @@ class Cluster:
 
     def stop(self, node):
         time.sleep(EVENT_SECONDS)
-        self.nodes[node].terminate()
-        if self.nodes[node].wait() != 0:
-            raise RuntimeError(f"{self.name}-{node} has failed; use --directory to keep its log")
+        self.nodes[node].terminate(math.inf)
 
     def restart_and_scale(self, binary):
         time.sleep(max(INTERVALS))
@@ -237,7 +209,7 @@ class Cluster:
 
     def crash(self, binary):
         time.sleep(4 * EVENT_SECONDS)
-        self.nodes[0].kill()
+        self.nodes[0].send(signal.SIGKILL)
         time.sleep(10)
         self.start(0, binary)
 
@@ -263,15 +235,14 @@ def measure(bench, agents):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    executable = lambda path: Path(path).resolve(strict=True)
     for name in ("collector", "prometheus", "vmagent"):
         parser.add_argument(f"--{name}", required=True, type=executable)
     parser.add_argument("--previous", type=executable, help="an earlier collector, which one more cluster is upgraded from")
-    parser.add_argument("--directory", help="an empty directory that keeps the logs and the database")
+    parser.add_argument("--directory", type=Path, help="a new directory that keeps the logs and the database")
     options = parser.parse_args()
 
-    with ExitStack() as stack, ThreadPoolExecutor() as pool:
-        bench = Bench(options, stack)
+    with open_workspace(options.directory) as workspace, ThreadPoolExecutor() as pool:
+        bench = Bench(options, workspace)
         events = {
             "restarts": Cluster(bench, "restarts", options.collector).restart_and_scale,
             "crash": Cluster(bench, "crash", options.collector).crash,

@@ -20,9 +20,7 @@ import json
 import os
 import random
 import socket
-import subprocess
 import sys
-import tempfile
 import threading
 import time
 import urllib.parse
@@ -32,13 +30,14 @@ from dataclasses import asdict, dataclass
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+from support.process import Process, Workspace, executable, open_workspace
+
 AGENTS = ("collector", "prometheus", "vmagent")
 RECEIVERS = ("prometheus", "prometheus-otlp", "victoria-metrics")
 
 # The number of series that queries read. They are spread evenly over all pages.
 PROBES = 500
 POLL_SECONDS = 1
-STARTUP_TIMEOUT_SECONDS = 120
 # Smaller differences come from polling, and from where an agent's scrapes fall in the interval.
 STORED_TOLERANCE = 0.01
 AGE_TOLERANCE_SECONDS = 2
@@ -191,8 +190,9 @@ class Trial:
         self.agent = agent
 
         self.directory = arguments.directory / f"{scenario.name}.{receiver}.{agent}"
+        self.directory.mkdir()
         self.resources = ExitStack()
-        self.processes: list[subprocess.Popen] = []
+        self.processes: list[Process] = []
         self.receiver_address = self.reserve_address()
 
         self.started = time.monotonic()
@@ -233,22 +233,13 @@ class Trial:
             return statuses[0], {"Content-Type": "text/plain"}, http.client.responses[statuses[0]].encode()
         return fetch(self.receiver_address, "POST", path, headers, body)
 
-    def spawn(self, name: str, config: str, command: list) -> None:
+    def spawn(self, name: str, config: str, command: list) -> Process:
         """Starts a process in a directory of its own, which has the file `config` and receives its data."""
-        directory = self.directory / name
-        directory.mkdir(parents=True)
-        (directory / "config").write_text(config)
+        workspace = Workspace(self.directory, self.resources).child(name)
+        workspace.write("config", config)
 
-        with open(directory / "log", "wb") as log:
-            process = subprocess.Popen(command, cwd=directory, stdout=log, stderr=log)
-        self.processes.append(process)
-        self.resources.callback(process.wait)
-        self.resources.callback(process.kill)
-
-    def check_processes(self) -> None:
-        for process in self.processes:
-            if process.poll() is not None:
-                raise RuntimeError(f"{self.directory.name}: {process.args[0]} has exited; keep its log with --directory")
+        self.processes.append(workspace.spawn(f"{self.directory.name}.{name}", command, **os.environ))
+        return self.processes[-1]
 
     def start_receiver(self) -> None:
         address = self.receiver_address
@@ -266,18 +257,8 @@ class Trial:
             job = {"job_name": "clock", "scrape_interval": "1s", "metrics_path": "/-/ready"}
             config = {"scrape_configs": [{**job, "static_configs": [{"targets": [address]}]}]}
 
-        self.spawn("receiver", json.dumps(config), [*command, *self.scenario.receiver_flags])
-
-        deadline = time.monotonic() + STARTUP_TIMEOUT_SECONDS
-        while True:
-            self.check_processes()
-            try:
-                self.query("probe")
-                return
-            except OSError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.1)
+        process = self.spawn("receiver", json.dumps(config), [*command, *self.scenario.receiver_flags])
+        process.wait_until_ready(lambda: self.query("probe"))
 
     def start_agent(self, name: str, targets_address: str, url: str) -> None:
         interval = f"{self.scenario.interval}s"
@@ -330,7 +311,8 @@ class Trial:
         end = scenario.duration + scenario.drain
         ages = {}
         while (now := self.elapsed()) < end:
-            self.check_processes()
+            for process in self.processes:
+                process.check_running()
             for oldest in self.query("min(max_over_time(probe[1h]))"):
                 ages[now] = round(now - float(oldest["value"][1]) / 1000, 1)
             time.sleep(POLL_SECONDS)
@@ -367,7 +349,7 @@ def is_better(peer: Result, own: Result) -> bool:
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     for program in ("collector", "prometheus", "vmagent", "victoria-metrics"):
-        parser.add_argument(f"--{program}", required=True, type=os.path.abspath, metavar="PATH", help="the binary")
+        parser.add_argument(f"--{program}", required=True, type=executable, metavar="PATH", help="the binary")
 
     names = [scenario.name for scenario in scenarios(0)]
     parser.add_argument("--scenarios", nargs="+", choices=names, default=names)
@@ -390,8 +372,8 @@ def main() -> int:
 
     print("| Scenario | Receiver | Agent | Stored | Highest age | Last age | Requests |\n|---|---|---|---|---|---|---|")
     results = []
-    with tempfile.TemporaryDirectory() as directory:
-        arguments.directory = arguments.directory or Path(directory)
+    with open_workspace(arguments.directory) as workspace:
+        arguments.directory = workspace.directory
         for rows in [light, *large]:
             for result in run_concurrently(arguments, rows):
                 results.append(result)

@@ -8,16 +8,15 @@ rules do not drop exactly the metrics that no query uses.
 
 import argparse
 import json
-import socket
+import os
 import statistics
 import subprocess
 import sys
-import tempfile
-import threading
 import time
-import urllib.request
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from pathlib import Path
+
+from support.process import Address, Workspace, executable, fetch, free_address, open_workspace
+from support.receiver import Receiver
+from support.server import response, serve
 
 GOAL_SECONDS = 10
 METRICS = 500
@@ -43,7 +42,7 @@ prometheus.scrape "all" {
 
 prometheus.remote_write "main" {
     endpoint {
-        url = "http://ADDRESS/write"
+        url = "URL/write"
     }
 }
 """
@@ -66,46 +65,15 @@ def metrics_page() -> bytes:
     return "\n".join([*lines, ""]).encode()
 
 
-class Handler(BaseHTTPRequestHandler):
-    """Serves the targets, and accepts remote write requests."""
-
-    protocol_version = "HTTP/1.1"
-    page = metrics_page()
-
-    def do_GET(self) -> None:
-        self.send_response(200)
-        self.send_header("Content-Type", "text/plain")
-        self.send_header("Content-Length", str(len(self.page)))
-        self.end_headers()
-        self.wfile.write(self.page)
-
-    def do_POST(self) -> None:
-        self.rfile.read(int(self.headers["Content-Length"]))
-        self.send_response(204)
-        self.end_headers()
-
-    def log_message(self, *_: object) -> None:
-        """Suppresses the access log."""
-
-
-class Server(ThreadingHTTPServer):
-    """A server for one connection per target."""
-
-    request_queue_size = 1024
-
-    def handle_error(self, *_: object) -> None:
-        """Ignores the connections that break when the collector stops."""
-
-
-def config(address: str, targets: int) -> str:
-    """Returns a configuration that scrapes `address` as that many targets, and writes to it."""
+def config(address: Address, targets: int, url: str) -> str:
+    """Returns a configuration that scrapes `address` as that many targets, and writes to `url`."""
     entries = (
         f'{{__address__ = "{address}", __metrics_path__ = "/{number}", instance = "pod-{number}"}}'
         for number in range(targets)
     )
 
     text = CONFIG.replace("TARGETS", f"[{', '.join(entries)}]")
-    return text.replace("INTERVAL", str(SCRAPE_INTERVAL_SECONDS)).replace("ADDRESS", address)
+    return text.replace("INTERVAL", str(SCRAPE_INTERVAL_SECONDS)).replace("URL", url)
 
 
 def dashboard(queries: int) -> str:
@@ -119,29 +87,11 @@ def dashboard(queries: int) -> str:
     return json.dumps({"title": "Generated", "panels": panels})
 
 
-def free_address() -> str:
-    """Returns a loopback address on which nothing listens."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{probe.getsockname()[1]}"
-
-
-def wait_for_targets(collector: subprocess.Popen[bytes], address: str, targets: int) -> None:
-    """Returns when the last scrape of every target has succeeded."""
-    deadline = time.monotonic() + STARTUP_TIMEOUT_SECONDS
-
-    while collector.poll() is None and time.monotonic() < deadline:
-        time.sleep(2)
-        try:
-            with urllib.request.urlopen(f"http://{address}/api/v1/targets") as response:
-                active = json.load(response)["data"]["activeTargets"]
-        except OSError:
-            continue
-
-        if sum(target["health"] == "up" for target in active) == targets:
-            return
-
-    sys.exit("the collector has exited, or has not scraped all targets in time")
+def check_targets(address: Address, targets: int) -> None:
+    """Raises `OSError` unless the last scrape of every target has succeeded."""
+    active = json.loads(fetch(address, "/api/v1/targets"))["data"]["activeTargets"]
+    if sum(target["health"] == "up" for target in active) != targets:
+        raise OSError("not all targets are up")
 
 
 def measure(command: list[str], arguments: argparse.Namespace) -> float:
@@ -166,40 +116,35 @@ def measure(command: list[str], arguments: argparse.Namespace) -> float:
     return seconds
 
 
-def run(arguments: argparse.Namespace, directory: Path) -> list[float]:
+def run(arguments: argparse.Namespace, workspace: Workspace) -> list[float]:
     """Starts the targets and the collector, and returns the duration of each run."""
-    server = Server(("127.0.0.1", 0), Handler)
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-
-    (directory / "config.alloy").write_text(config(f"127.0.0.1:{server.server_port}", arguments.targets))
-    (directory / "dashboard.json").write_text(dashboard(arguments.queries))
+    page = response("text/plain", metrics_page())
+    targets = serve(lambda *_: page, workspace.cleanup)
+    receiver = Receiver(workspace.cleanup, discards=True)
 
     address = free_address()
-    start = [arguments.collector, "run", str(directory / "config.alloy")]
-    start += [f"--server.http.listen-addr={address}", f"--storage.path={directory / 'data'}"]
+    start = [arguments.collector, "run", workspace.write("config.alloy", config(targets, arguments.targets, receiver.url))]
+    start += [f"--server.http.listen-addr={address}", f"--storage.path={workspace.directory / 'data'}"]
 
     recommend = [arguments.collector, "usage", "recommend", "--aggregate", "--output=json"]
-    recommend += [f"--server={address}", f"--dashboards={directory / 'dashboard.json'}"]
+    recommend += [f"--server={address}", f"--dashboards={workspace.write('dashboard.json', dashboard(arguments.queries))}"]
 
-    with subprocess.Popen(start) as collector:
-        try:
-            wait_for_targets(collector, address, arguments.targets)
-            return [measure(recommend, arguments) for _ in range(arguments.runs)]
-        finally:
-            collector.kill()
+    collector = workspace.spawn("collector", start, **os.environ)
+    collector.wait_until_ready(lambda: check_targets(address, arguments.targets), STARTUP_TIMEOUT_SECONDS)
+    return [measure(recommend, arguments) for _ in range(arguments.runs)]
 
 
 def main() -> int:
     """Prints the durations, and returns the exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("collector", help="path of the binary")
+    parser.add_argument("collector", type=executable, help="path of the binary")
     parser.add_argument("--queries", type=int, default=5000, help="number of distinct queries")
     parser.add_argument("--targets", type=int, default=1000, help="number of targets, with 5,000 series each")
     parser.add_argument("--runs", type=int, default=3, help="number of measurements")
     arguments = parser.parse_args()
 
-    with tempfile.TemporaryDirectory() as directory:
-        median = statistics.median(run(arguments, Path(directory)))
+    with open_workspace() as workspace:
+        median = statistics.median(run(arguments, workspace))
 
     print(f"median: {median:.2f} s; goal: {GOAL_SECONDS} s")
     return int(median > GOAL_SECONDS)

@@ -6,15 +6,13 @@ import json
 import os
 import re
 import signal
-import socket
-import subprocess
 import sys
-import tempfile
 import time
 import urllib.request
 from pathlib import Path
 
 from limits import memory_limit
+from support.process import Workspace, free_address
 
 # Six times the share of another thread.
 CONTROL_NICENESS = -8
@@ -90,23 +88,6 @@ def vmagent_config(api_url, interval):
     return json.dumps({"global": {"scrape_interval": f"{interval}s"}, "scrape_configs": jobs})
 
 
-@contextlib.contextmanager
-def working_directory(kept):
-    """Yields the new directory `kept`, or a temporary one. SIGTERM also runs the cleanup."""
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    with tempfile.TemporaryDirectory() as temporary:
-        if kept:
-            kept.mkdir(parents=True)
-        yield kept or Path(temporary)
-
-
-def free_address():
-    """Returns an address that no outgoing connection can take while its node restarts."""
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.2", 0))
-        return f"127.0.0.2:{probe.getsockname()[1]}"
-
-
 def wait_until(description, condition, seconds=900, period=2):
     deadline = time.time() + seconds
     while not condition():
@@ -115,41 +96,28 @@ def wait_until(description, condition, seconds=900, period=2):
         time.sleep(period)
 
 
-def memory_mib(pid, field):
-    """Reads a field of the process's status. It is 0 after the exit."""
-    with contextlib.suppress(OSError):
-        if found := re.search(field + r":\s+(\d+)", Path(f"/proc/{pid}/status").read_text()):
-            return int(found[1]) / 1024
-    return 0
+class Service:
+    """A program with an HTTP server, which can be restarted."""
 
-
-class Process(contextlib.AbstractContextManager):
-    """A program with an HTTP server."""
-
-    def __init__(self, command, address, log):
+    def __init__(self, workspace, name, command, address):
+        self.workspace = workspace
+        self.name = name
         self.command = command
         self.address = address
-        self.log = log
         self.highest_mib = 0
         self.start()
 
-    def __exit__(self, *_):
-        self.stop(signal.SIGKILL)
-
     def start(self):
-        with open(self.log, "a") as log:
-            self.process = subprocess.Popen(self.command, stdout=log, stderr=log)
+        self.process = self.workspace.spawn(self.name, self.command, **os.environ)
 
     def stop(self, signal_number):
         self.peak_mib()
-        self.process.send_signal(signal_number)
-        wait_until("the exit", lambda: self.peak_mib() == 0 and self.process.poll() is not None, period=0.05)
+        self.process.send(signal_number)
+        wait_until("the exit", lambda: self.peak_mib() == 0 and self.process.exit_status() is not None, period=0.05)
 
     def get(self, path):
         """Returns the body, or nothing after an error."""
-        if self.process.poll() is not None:
-            sys.exit(f"{self.log.stem} has exited: {self.log.read_text()[-2000:]}")
-
+        self.process.check_running()
         with contextlib.suppress(OSError), urllib.request.urlopen(f"http://{self.address}{path}", timeout=120) as response:
             return response.read()
         return b""
@@ -165,16 +133,12 @@ class Process(contextlib.AbstractContextManager):
         metrics = self.metrics()
         return round(metrics["prometheus_scrape_targets_gauge"] + metrics["vm_promscrape_active_scrapers"])
 
-    def cpu_seconds(self):
-        fields = Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
     def anonymous_mib(self):
-        return memory_mib(self.process.pid, "RssAnon")
+        return self.process.memory_mib("RssAnon")
 
     def peak_mib(self):
         """Returns the highest resident memory since `reset_peak`. Unlike a container's usage, it includes the code."""
-        peak = memory_mib(self.process.pid, "VmHWM")
+        peak = self.process.memory_mib("VmHWM")
         self.highest_mib = max(self.highest_mib, peak)
         return peak
 
@@ -185,7 +149,7 @@ class Process(contextlib.AbstractContextManager):
         return self.peak_mib()
 
 
-class Node(Process):
+class Node(Service):
     """A node of the collector."""
 
     def start(self):
@@ -209,21 +173,21 @@ class Cluster(contextlib.ExitStack):
     def __init__(self, program, directory, config, size, limit_mib=None):
         super().__init__()
         self.program = program
-        self.directory = directory
+        self.workspace = Workspace(directory, self)
         self.limit_mib = limit_mib
-        self.addresses = [free_address() for _ in range(size)]
+        self.addresses = [str(free_address()) for _ in range(size)]
         self.nodes = []
 
         directory.mkdir()
-        (directory / "config.alloy").write_text(config)
+        self.config = self.workspace.write("config.alloy", config)
 
     def add_node(self):
         name = f"node-{len(self.nodes)}"
         address = self.addresses[len(self.nodes)]
         command = [
-            self.program, "run", "--disable-reporting", f"--storage.path={self.directory / name}", f"--server.http.listen-addr={address}",
+            self.program, "run", "--disable-reporting", f"--storage.path={name}", f"--server.http.listen-addr={address}",
             f"--shutdown.grace-period={CHART_GRACE_PERIOD}", "--cluster.enabled", f"--cluster.node-name={name}", f"--cluster.advertise-address={address}",
-            f"--cluster.join-addresses={','.join(self.addresses[:2])}", self.directory / "config.alloy",
+            f"--cluster.join-addresses={','.join(self.addresses[:2])}", self.config,
         ]
 
         if self.limit_mib:
@@ -233,7 +197,7 @@ class Cluster(contextlib.ExitStack):
                 print(f"cannot create a cgroup, so the kernel does not enforce the limit of {name}")
                 command.insert(-1, f"--memory.limit={self.limit_mib}MiB")
 
-        self.nodes.append(self.enter_context(Node(command, address, self.directory / f"{name}.log")))
+        self.nodes.append(Node(self.workspace, name, command, address))
 
     def total(self, metric):
         return round(sum(node.metrics()[metric] for node in self.nodes))

@@ -7,13 +7,18 @@ figures are means per node, except for the peak and the handovers. Linux only. T
 
 import argparse
 import json
+import sys
 import time
 from pathlib import Path
 from statistics import fmean
 
-from agents import Cluster, Process, collector_config, free_address, vmagent_config, wait_until, working_directory
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from agents import Cluster, Service, collector_config, vmagent_config, wait_until
 from objects import Fleet
 from servers import ApiServer, Pods
+from support.process import executable, free_address, open_workspace
+from support.receiver import Receiver
 
 INTERVAL = 3600
 # Both agents apply changes at this period.
@@ -22,7 +27,7 @@ REST_SECONDS = 5
 
 
 def cpu_seconds(nodes):
-    return fmean(node.cpu_seconds() for node in nodes)
+    return fmean(node.process.cpu_seconds() for node in nodes)
 
 
 def measure_start(nodes, api):
@@ -55,9 +60,9 @@ def measure_running(nodes, api, options):
     }
 
 
-def run_collector(program, directory, fleet, options):
+def run_collector(program, directory, fleet, write_url, options):
     api = ApiServer(fleet)
-    with Cluster(program, directory, collector_config(api.url, api.url, INTERVAL), options.nodes) as cluster:
+    with Cluster(program, directory, collector_config(api.url, write_url, INTERVAL), options.nodes) as cluster:
         for _ in range(options.nodes):
             cluster.add_node()
         cluster.wait_until_divided(fleet.target_count)
@@ -75,29 +80,28 @@ def run_collector(program, directory, fleet, options):
         return result
 
 
-def run_vmagent(directory, fleet, options):
+def run_vmagent(workspace, fleet, write_url, options):
     api = ApiServer(fleet)
     address = free_address()
-    config = directory / "vmagent.yaml"
-    config.write_text(vmagent_config(api.url, INTERVAL))
+    config = workspace.write("vmagent.yaml", vmagent_config(api.url, INTERVAL))
     command = [
-        options.vmagent, f"-httpListenAddr={address}", f"-promscrape.config={config}", f"-remoteWrite.url={api.url}",
-        f"-remoteWrite.tmpDataPath={directory / 'vmagent'}", f"-promscrape.cluster.membersCount={options.nodes}",
+        options.vmagent, f"-httpListenAddr={address}", f"-promscrape.config={config}", f"-remoteWrite.url={write_url}",
+        f"-remoteWrite.tmpDataPath={workspace.directory / 'vmagent'}", f"-promscrape.cluster.membersCount={options.nodes}",
         f"-promscrape.kubernetesSDCheckInterval={BATCH_SECONDS}s", "-promscrape.suppressDuplicateScrapeTargetErrors",
     ]
 
-    with Process(command, address, directory / "vmagent.log") as shard:
-        wait_until("the targets of vmagent", lambda: shard.owned() > 0.9 * fleet.target_count / options.nodes)
-        result = measure_start([shard], api)
-        time.sleep(BATCH_SECONDS)
-        return result | measure_running([shard], api, options) | {"targets": shard.owned()}
+    shard = Service(workspace, "vmagent", command, address)
+    wait_until("the targets of vmagent", lambda: shard.owned() > 0.9 * fleet.target_count / options.nodes)
+    result = measure_start([shard], api)
+    time.sleep(BATCH_SECONDS)
+    return result | measure_running([shard], api, options) | {"targets": shard.owned()}
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--collector", type=Path, required=True)
-    parser.add_argument("--baseline", type=Path, help="another build of the collector")
-    parser.add_argument("--vmagent", type=Path)
+    parser.add_argument("--collector", type=executable, required=True)
+    parser.add_argument("--baseline", type=executable, help="another build of the collector")
+    parser.add_argument("--vmagent", type=executable)
     parser.add_argument("--pods", type=int, default=50_000)
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--churn", type=float, default=20, help="pods replaced per second")
@@ -108,13 +112,15 @@ def main():
     def report(agent, result):
         print(json.dumps({"agent": agent, "pods": options.pods, "nodes": options.nodes, **result}), flush=True)
 
-    with working_directory(options.keep) as directory:
+    with open_workspace(options.keep) as workspace:
+        directory = workspace.directory
         fleet = Fleet(options.pods, Pods(directory).port)
+        write_url = Receiver(workspace.cleanup, discards=True).url
         if options.baseline:
-            report("baseline", run_collector(options.baseline, directory / "baseline", fleet, options))
-        report("collector", run_collector(options.collector, directory / "collector", fleet, options))
+            report("baseline", run_collector(options.baseline, directory / "baseline", fleet, write_url, options))
+        report("collector", run_collector(options.collector, directory / "collector", fleet, write_url, options))
         if options.vmagent:
-            report("vmagent", run_vmagent(directory, fleet, options))
+            report("vmagent", run_vmagent(workspace, fleet, write_url, options))
 
 
 if __name__ == "__main__":

@@ -17,10 +17,13 @@ import sys
 import time
 from pathlib import Path
 
-from agents import Cluster, Process, collector_config, free_address, wait_until, working_directory
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from agents import Cluster, Service, collector_config, wait_until
 from inspection import Inspection
 from objects import Fleet
 from servers import ApiServer, Pods
+from support.process import executable, free_address, open_workspace
 
 # The time for discovery to report a new pod, and for a node to claim it.
 DISCOVERY_SECONDS = 20
@@ -37,14 +40,14 @@ STARTED = time.time()
 
 def report(step, cluster):
     memory = [round(node.anonymous_mib()) for node in cluster.nodes]
-    cpu = [round(node.cpu_seconds()) for node in cluster.nodes]
+    cpu = [round(node.process.cpu_seconds()) for node in cluster.nodes]
     peak = max(node.peak_mib() for node in cluster.nodes)
     print(f"{time.time() - STARTED:4.0f} s  {step}; anonymous MiB {memory}, resident peak {peak:.0f}, CPU s {cpu}", flush=True)
 
 
 def save_heap_profiles(cluster):
     for node in cluster.nodes:
-        node.log.with_suffix(".pprof").write_bytes(node.get("/debug/pprof/heap"))
+        node.process.log.with_suffix(".pprof").write_bytes(node.get("/debug/pprof/heap"))
 
 
 def unplanned_moves(cluster):
@@ -52,7 +55,7 @@ def unplanned_moves(cluster):
 
 
 def warnings(cluster):
-    lines = (line for node in cluster.nodes for line in node.log.read_text().splitlines())
+    lines = (line for node in cluster.nodes for line in node.process.log.read_text().splitlines())
     return {line for line in lines if "level=warn" in line or "level=error" in line}
 
 
@@ -81,12 +84,12 @@ def join_and_restart(cluster, fleet, options):
 
     for node in reversed(cluster.nodes[: options.restarts]):
         node.stop(signal.SIGTERM)
-        if node.process.returncode != 0:
-            sys.exit(f"{node.log.stem} exited with {node.process.returncode}")
+        if node.process.exit_status() != 0:
+            sys.exit(f"{node.name} exited with {node.process.exit_status()}")
 
         node.start()
         wait_until("the restarted node", lambda: node.get("/-/ready"))
-        report(f"{node.log.stem} restarted", cluster)
+        report(f"{node.name} restarted", cluster)
 
 
 def stored_samples(receiver):
@@ -192,8 +195,8 @@ def run(cluster, fleet, pods, receiver, options):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--collector", type=Path, required=True)
-    parser.add_argument("--victoria-metrics", type=Path, required=True)
+    parser.add_argument("--collector", type=executable, required=True)
+    parser.add_argument("--victoria-metrics", type=executable, required=True)
     parser.add_argument("--pods", type=int, default=150_000)
     parser.add_argument("--nodes", type=int, default=6, help="at least 3")
     parser.add_argument("--limit", type=int, default=512, help="MiB per node")
@@ -203,7 +206,8 @@ def main():
     parser.add_argument("--keep", type=Path, help="a new directory for the logs, the data and heap profiles")
     options = parser.parse_args()
 
-    with working_directory(options.keep) as directory:
+    with open_workspace(options.keep) as workspace:
+        directory = workspace.directory
         pods = Pods(directory)
         fleet = Fleet(options.pods, pods.port)
 
@@ -217,7 +221,8 @@ def main():
         cluster = Cluster(options.collector, directory / "nodes", config, options.nodes, options.limit)
 
         failures = 0
-        with Process(command, address, directory / "receiver.log") as receiver, cluster:
+        receiver = Service(workspace, "receiver", command, address)
+        with cluster:
             for failure in run(cluster, fleet, pods, receiver, options):
                 print(f"FAILED: {failure}", flush=True)
                 failures += 1

@@ -9,7 +9,7 @@ import threading
 import time
 from pathlib import Path
 
-from agents import memory_mib
+from support.process import memory_mib
 
 ADMIN = Path(__file__).resolve().parents[2] / "crates/app/admin/src"
 # The labels of 120,000 targets take several times as much.

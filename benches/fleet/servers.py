@@ -28,17 +28,12 @@ def bookmark(version, annotations):
 
 
 class ApiHandler(http.server.BaseHTTPRequestHandler):
-    """Serves lists, streaming lists and watches of all namespaces, and discards remote writes."""
+    """Serves lists, streaming lists and watches of all namespaces."""
 
     protocol_version = "HTTP/1.1"
 
     def log_message(self, *_):
         pass
-
-    def do_POST(self):
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.send_response(204)
-        self.end_headers()
 
     def do_GET(self):
         url = urllib.parse.urlparse(self.path)

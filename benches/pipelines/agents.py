@@ -1,17 +1,13 @@
 """Starts the programs that are compared, each with its own directory, addresses and receiver."""
 
 import json
-import os
-import re
-import time
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from enum import Enum, auto
 from pathlib import Path
 
-from processes import Process, Workspace, fetch, free_address
-from receiver import Receiver, Route
+from support.process import Process, Workspace, fetch, free_address
+from support.receiver import Receiver, Route
 
 # The arguments of a configuration block, or a YAML mapping.
 Settings = Mapping[str, object]
@@ -52,30 +48,6 @@ class Feed:
         self.items += items
 
 
-class MeasuredProcess(Process):
-    """A process with the counters that small differences require."""
-
-    @property
-    def pid(self) -> int:
-        """Its process ID."""
-        return self._child.pid
-
-    def cpu_seconds(self) -> float:
-        """Reads the clock of clock_getcpuclockid(3), because /proc counts in steps of 10 ms."""
-        return time.clock_gettime(~self.pid << 3 | 2)
-
-    def sleeps_by_thread(self) -> dict[str, int]:
-        """Returns the voluntary context switches of each thread. Each of them precedes a wake-up."""
-        counts = {}
-        for thread in Path(f"/proc/{self.pid}/task").iterdir():
-            # The thread may have ended.
-            with suppress(OSError):
-                if found := re.search(r"^voluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text(), re.MULTILINE):
-                    counts[thread.name] = int(found[1])
-
-        return counts
-
-
 def block(header: str, arguments: Settings, *lines: str) -> str:
     """Formats a block of Alloy's syntax. The lines are child blocks, or arguments that have expressions."""
 
@@ -93,7 +65,7 @@ def block(header: str, arguments: Settings, *lines: str) -> str:
 class Agent:
     """One process of a program. Its addresses are known before it starts, so its configuration can name them."""
 
-    process: MeasuredProcess
+    process: Process
 
     def __init__(self, workspace: Workspace, program: Program, role: str = "") -> None:
         self.program = program
@@ -116,10 +88,7 @@ class Agent:
         file = self.workspace.write("configuration", configuration)
         command = [str(self.program.path), *self._arguments(file), *flags, *self.program.flags]
 
-        # No proxy or runtime setting of the caller applies.
-        variables = {"PATH": os.environ["PATH"], **(environment or {})}
-        self.process = MeasuredProcess(command, self.workspace.directory / f"{self.program.name}.log", variables)
-        self.workspace.cleanup.callback(self.process.close)
+        self.process = self.workspace.spawn(self.program.name, command, **(environment or {}))
         self.process.wait_until_ready(lambda: fetch(self._address, "/-/ready"))
 
     def _arguments(self, file: Path) -> list[str]:

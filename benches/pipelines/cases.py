@@ -19,8 +19,8 @@ from loads import (
 from measurement import Result, Schedule, measure
 from metrics import MAX_SUBSYSTEMS, PREFIX, Change, Exposition
 from options import Options
-from processes import Workspace
-from receiver import Route
+from support.process import Workspace
+from support.receiver import Route
 
 WARM_UP_INTERVALS = 4
 WINDOW_INTERVALS = 6

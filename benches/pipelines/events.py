@@ -6,7 +6,7 @@ import random
 import time
 
 from metrics import Payload
-from wire import fixed64, key_values, nested, unsigned
+from support.wire import fixed64, key_values, nested, unsigned
 
 # A compressor must not find a request's content in its window, so requests are drawn from this many items.
 POOL_ITEMS = 5000

@@ -7,8 +7,8 @@ from cases import TYPICAL_RULES
 from loads import Context, Targets
 from measurement import Result, Schedule, measure
 from options import Options
-from processes import Workspace
-from receiver import Route
+from support.process import Workspace
+from support.receiver import Route
 
 EMPTY_JOBS = 500
 OUTPUT = "prometheus.remote_write.output.receiver"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 from agents import Settings
 from pods import CONTAINER, REPLICA_SET_HASH, Pod
-from processes import Workspace
-from server import response, serve, unfinished_response
+from support.process import Workspace
+from support.server import response, serve, unfinished_response
 
 NODE = "worker-0"
 CREATED = "2026-01-01T00:00:00Z"

@@ -17,8 +17,6 @@ from metrics import (
 )
 from options import Options
 from pods import Exporter, Pod
-from processes import Workspace
-from receiver import Route
 from sources import (
     PROTOBUF_HEADERS,
     create_log_file,
@@ -27,6 +25,8 @@ from sources import (
     serve_target,
     write_logs,
 )
+from support.process import Workspace
+from support.receiver import Route
 
 SERIES_PER_REQUEST = 1000
 # Prometheus applies its targets after 5 s, and starts to read its log later.

@@ -8,14 +8,9 @@ import argparse
 import fnmatch
 import functools
 import json
-import os
 import resource
-import signal
-import subprocess
 import sys
-import tempfile
 from collections.abc import Callable
-from contextlib import ExitStack
 from pathlib import Path
 
 import cases
@@ -25,7 +20,7 @@ import report
 from agents import Dialect, Program
 from measurement import Result
 from options import Options
-from processes import Workspace
+from support.process import Workspace, executable, open_workspace, version
 
 Benchmark = Callable[[Options, Workspace], list[Result]]
 
@@ -39,20 +34,14 @@ DIALECTS = {
 COLUMNS = {"reference": report.REFERENCE_COLUMNS, "cases": report.CASE_COLUMNS, "idle": report.IDLE_COLUMNS}
 
 
-def _executable(path: str) -> Path:
-    if not (os.path.isfile(path) and os.access(path, os.X_OK)):
-        raise argparse.ArgumentTypeError(f"{path} is not an executable file")
-    return Path(path).resolve()
-
-
 def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="benches/pipelines/run", description=__doc__)
     modes = parser.add_subparsers(dest="mode", required=True)
 
     def add_mode(name: str, description: str | None, interval: int, epilog: str = "") -> argparse.ArgumentParser:
         mode = modes.add_parser(name, help=description, epilog=epilog, formatter_class=argparse.RawDescriptionHelpFormatter)
-        mode.add_argument("--collector", type=_executable, required=True, help="an optimized binary")
-        mode.add_argument("--baseline", type=_executable, help="a second build of the collector")
+        mode.add_argument("--collector", type=executable, required=True, help="an optimized binary")
+        mode.add_argument("--baseline", type=executable, help="a second build of the collector")
         mode.add_argument("--flag", action="append", default=[], help="a flag for both builds, as in --flag=--memory.limit=256MiB")
         mode.add_argument("--scale", type=float, default=1, help="multiplies the number of pods or jobs, and thus the rates")
         mode.add_argument("--interval", type=int, default=interval, help="seconds between scrapes or exports (default: %(default)s)")
@@ -64,14 +53,14 @@ def _parser() -> argparse.ArgumentParser:
         return mode
 
     mode = add_mode("reference", reference.__doc__, interval=60)
-    mode.add_argument("--alloy", type=_executable, help="Grafana Alloy")
+    mode.add_argument("--alloy", type=executable, help="Grafana Alloy")
     mode.add_argument("--destination", choices=reference.DESTINATIONS, help="by default, each in turn")
 
     listing = "".join(f"\n  {case.name:21} {case.description}" for case in cases.CASES)
     mode = add_mode("cases", cases.__doc__, interval=2, epilog="cases (the interval of large* is four times as long):" + listing)
     mode.add_argument("patterns", nargs="*", default=["*"], metavar="CASE", help="a name, or a pattern such as 'otlp-*'")
-    mode.add_argument("--vmagent", type=_executable, help="the peer for metrics in text, OTLP and remote write")
-    mode.add_argument("--prometheus", type=_executable, help="Prometheus 3: the peer for its newer formats, and the sender of relay*")
+    mode.add_argument("--vmagent", type=executable, help="the peer for metrics in text, OTLP and remote write")
+    mode.add_argument("--prometheus", type=executable, help="Prometheus 3: the peer for its newer formats, and the sender of relay*")
     mode.add_argument("--alone", action="store_true", help="measure no peers, so that Prometheus only sends")
 
     add_mode("idle", idle.__doc__, interval=10)
@@ -108,17 +97,6 @@ def _options(arguments: argparse.Namespace) -> Options:
     return Options(programs, has_peers, arguments.scale, arguments.interval, arguments.warm_up, arguments.seconds, arguments.profiles)
 
 
-def _version(program: Program) -> str:
-    output = subprocess.run([program.path, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
-    return output.stdout.partition("\n")[0]
-
-
-def _run(name: str, benchmark: Benchmark, options: Options, kept: Path | None) -> list[Result]:
-    with ExitStack() as cleanup:
-        directory = Path(kept or cleanup.enter_context(tempfile.TemporaryDirectory())).resolve()
-        return benchmark(options, Workspace(directory, cleanup).child(name))
-
-
 def main() -> None:
     """Runs the selected benchmarks one after the other, and prints their results as a Markdown table."""
     parser = _parser()
@@ -128,7 +106,7 @@ def main() -> None:
 
     benchmarks = _select(parser, arguments)
     options = _options(arguments)
-    versions = {program.name: _version(program) for program in options.programs}
+    versions = {program.name: version(program.path) for program in options.programs}
     settings = {name: value for name, value in vars(arguments).items() if isinstance(value, str | int | float | list)}
     if arguments.directory:
         arguments.directory.mkdir(parents=True)
@@ -136,7 +114,6 @@ def main() -> None:
     # Each pod has a listener, a connection and a file.
     _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 
     columns = COLUMNS[arguments.mode]
     print(report.header(columns), flush=True)
@@ -145,7 +122,8 @@ def main() -> None:
     problems: list[str] = []
     for name, benchmark in benchmarks.items():
         try:
-            results = _run(name, benchmark, options, arguments.directory)
+            with open_workspace(arguments.directory / name if arguments.directory else None) as workspace:
+                results = benchmark(options, workspace)
         except RuntimeError as error:
             problems.append(f"{name}: {error}")
         else:

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from agents import Agent
-from processes import sleep_until
-from receiver import Route, estimate
+from delivery import estimate
+from support.process import sleep_until
+from support.receiver import Route
 
 PROFILE_SECONDS = 10
 
@@ -87,8 +88,7 @@ class _Window:
 
     def sample(self) -> None:
         process = self._agent.process
-        if process.exit_status() is not None:
-            raise process.failure("exited")
+        process.check_running()
 
         self._anonymous_mib.append(process.memory_mib("RssAnon"))
         self._rss_mib.append(process.memory_mib("VmRSS"))

@@ -12,8 +12,8 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from pods import Pod
-from server import response
-from wire import (
+from support.server import response
+from support.wire import (
     double,
     fixed64,
     key_values,

@@ -2,7 +2,7 @@
 
 from dataclasses import dataclass
 
-from wire import key_values, nested
+from support.wire import key_values, nested
 
 # Every pipeline keeps the pod's name, so the receiver can search for this part of it.
 REPLICA_SET_HASH = "6c8f7b9d54"

@@ -14,9 +14,9 @@ from measurement import Result, Schedule, measure, total
 from metrics import Application, Exposition, otlp_metrics
 from options import Options
 from pods import Exporter, Pod
-from processes import Workspace
-from receiver import Route
 from sources import create_log_file, send_exports, serve_target, write_logs
+from support.process import Workspace
+from support.receiver import Route
 
 CONFIGURATIONS = Path(__file__).resolve().parents[2] / "crates/tools/loadtest/reference"
 

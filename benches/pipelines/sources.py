@@ -12,9 +12,9 @@ from agents import Agent, Dialect, Feed
 from events import container_lines
 from metrics import Application, Exposition, Payload, scrape_response
 from pods import CONTAINER, Exporter, Pod
-from processes import Address
-from receiver import Route
-from server import serve
+from support.process import Address
+from support.receiver import Route
+from support.server import serve
 
 # Pods start in different rounds, so that neighbors in a request do not have the same values.
 ROUND_OFFSETS = 7

@@ -19,7 +19,7 @@ from opentelemetry.sdk.resources import Resource
 from opentelemetry.sdk.trace import ReadableSpan, TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, SpanExportResult
 from opentelemetry.trace import SpanKind, StatusCode, Tracer, set_span_in_context
-from processes import Address, sleep_until
+from support.process import Address, sleep_until
 from workload import BATCH_SECONDS, OPERATIONS, SERVICES, TRACES_PER_BATCH
 
 SDK_REPLICAS = 2

@@ -12,9 +12,9 @@ import nodes
 import two_tiers
 from applications import Applications, Destination, Traffic
 from mocks import TraceBackend
-from processes import Process, Workspace, sleep_until
 from prometheus import Prometheus
 from stateful_set import StatefulSet
+from support.process import Process, Workspace, sleep_until
 from workload import BATCH_SECONDS, EDGES_PER_TRACE, OPERATIONS
 
 # The default `decision_wait`.

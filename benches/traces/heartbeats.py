@@ -2,7 +2,6 @@
 
 import argparse
 import http.client
-import http.server
 import itertools
 import subprocess
 import time
@@ -14,10 +13,11 @@ from string import Template
 
 import workload
 from events import Period, Results
-from mocks import TraceBackend, serve
+from mocks import TraceBackend
 from nodes import NODES, Cluster
-from processes import Address, Workspace, metric_sum, sleep_until
 from prometheus import Prometheus
+from support.process import Address, Workspace, metric_sum, sleep_until
+from support.server import response, serve
 
 TARGETS = 30
 PAGE = "".join(f'requests_total{{id="{series}"}} 1\n' for series in range(100)).encode()
@@ -76,21 +76,15 @@ class Targets:
     """Scrape targets that record the time of each request."""
 
     def __init__(self, workspace: Workspace) -> None:
-        scrapes = self._scrapes = defaultdict[str, list[float]](list)
+        self._scrapes = defaultdict[str, list[float]](list)
+        address = serve(self._respond, workspace.cleanup)
 
-        class Handler(http.server.BaseHTTPRequestHandler):
-            protocol_version = "HTTP/1.1"
+        target = '{{"__address__" = "{address}", "__metrics_path__" = "/{number}", "instance" = "{number}"}}'
+        self.config = ", ".join(target.format(address=address, number=number) for number in range(TARGETS))
 
-            def do_GET(self) -> None:
-                scrapes[self.path].append(time.time())
-                self.wfile.write(b"HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: %d\r\n\r\n%s" % (len(PAGE), PAGE))
-
-        server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        server.socket.listen(TARGETS)
-        serve(server, workspace.cleanup)
-
-        target = '{{"__address__" = "127.0.0.1:{port}", "__metrics_path__" = "/{number}", "instance" = "{number}"}}'
-        self.config = ", ".join(target.format(port=server.server_port, number=number) for number in range(TARGETS))
+    def _respond(self, path: str, _body: bytes) -> bytes:
+        self._scrapes[path].append(time.time())
+        return response("text/plain", PAGE)
 
     def results(self, period: Period) -> Results:
         """Evaluates the intervals between scrapes that overlap the period."""
@@ -138,9 +132,9 @@ def _send(node: Address, templates: Sequence[workload.BatchTemplate], bytes_per_
             body = next(bodies)
             try:
                 connection.request("POST", "/v1/traces", body, workload.HEADERS)
-                response = connection.getresponse()
-                response.read()
-                is_accepted = response.status == http.HTTPStatus.OK
+                reply = connection.getresponse()
+                reply.read()
+                is_accepted = reply.status == http.HTTPStatus.OK
             except (OSError, http.client.HTTPException):
                 connection.close()
                 is_accepted = False

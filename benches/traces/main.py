@@ -6,28 +6,17 @@ docs/performance.md describes the method.
 import argparse
 import json
 import os
-import signal
-import subprocess
-import sys
-import tempfile
 from collections.abc import Mapping
-from contextlib import ExitStack
 from pathlib import Path
 
 import events
 import heartbeats
-from processes import Workspace
-
-
-def _program(path: str) -> Path:
-    if not os.access(path, os.X_OK):
-        raise argparse.ArgumentTypeError(f"{path} is not an executable file")
-    return Path(path).resolve()
+from support.process import executable, open_workspace, version
 
 
 def _parse_options() -> argparse.Namespace:
     shared = argparse.ArgumentParser(add_help=False)
-    shared.add_argument("--prometheus", type=_program, required=True, help="Prometheus 3")
+    shared.add_argument("--prometheus", type=executable, required=True, help="Prometheus 3")
     shared.add_argument("--directory", type=Path, help="a new directory that keeps the logs and the databases")
     shared.add_argument("--json", type=Path, help="a file for the results")
 
@@ -35,15 +24,15 @@ def _parse_options() -> argparse.Namespace:
     modes = parser.add_subparsers(dest="mode", required=True)
 
     mode = modes.add_parser("events", parents=[shared], help=events.__doc__)
-    mode.add_argument("--collector", type=_program, help="an optimized binary")
-    mode.add_argument("--otelcol", type=_program, help="an OpenTelemetry Collector with the contrib components; requires root")
+    mode.add_argument("--collector", type=executable, help="an optimized binary")
+    mode.add_argument("--otelcol", type=executable, help="an OpenTelemetry Collector with the contrib components; requires root")
     mode.add_argument("--seconds", type=int, default=600, help="length of the measurement, over which the events are spread")
     mode.add_argument("--warm-up", type=int, default=60, help="seconds of load before it; increase() is too low with less than 45")
     mode.add_argument("--traces-per-second", type=int, default=1000, help="load from encoded requests, in steps of 50")
     mode.add_argument("--crash", action="store_true", help="also kill a node")
 
     mode = modes.add_parser("heartbeats", parents=[shared], help=heartbeats.__doc__)
-    mode.add_argument("--collector", type=_program, required=True, help="an optimized binary")
+    mode.add_argument("--collector", type=executable, required=True, help="an optimized binary")
     mode.add_argument("--seconds", type=int, default=60, help="length of the load")
     mode.add_argument("--megabytes-per-second", type=float, default=10, help="uncompressed spans for each node")
 
@@ -51,11 +40,6 @@ def _parse_options() -> argparse.Namespace:
     if not options.collector and not options.otelcol:
         parser.error("specify --collector, --otelcol or both")
     return options
-
-
-def _version(program: Path) -> str:
-    output = subprocess.run([program, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
-    return output.stdout.partition("\n")[0]
 
 
 def _print_table(columns: Mapping[str, events.Results]) -> None:
@@ -71,20 +55,15 @@ def main() -> None:
     """Runs one mode, and prints its results as a Markdown table."""
     options = _parse_options()
     programs = {name: getattr(options, name, None) for name in ("collector", "otelcol", "prometheus")}
-    versions = {name: _version(program) for name, program in programs.items() if program}
+    versions = {name: version(program) for name, program in programs.items() if program}
 
     # The SDKs must have their default settings, and connect directly.
     for name in [name for name in os.environ if name.startswith("OTEL_") or name.lower().endswith("_proxy")]:
         del os.environ[name]
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
 
-    with ExitStack() as cleanup:
-        if options.directory:
-            options.directory.mkdir(parents=True)
-        directory = Path(options.directory or cleanup.enter_context(tempfile.TemporaryDirectory())).resolve()
-
+    with open_workspace(options.directory) as workspace:
         run = events.run if options.mode == "events" else heartbeats.run
-        results = run(Workspace(directory, cleanup), options)
+        results = run(workspace, options)
 
     _print_table(results)
     if options.json:

@@ -13,14 +13,14 @@ import grpc
 from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import (
     ExportTraceServiceRequest,
 )
-from processes import Address
+from support.process import Address
 
 DNS_PORT = 53
 DNS_HEADER_BYTES = 12
 DNS_TYPE_A = b"\0\1"
 
 
-def serve(server: socketserver.BaseServer, cleanup: ExitStack) -> None:
+def _serve(server: socketserver.BaseServer, cleanup: ExitStack) -> None:
     """Runs a server in the background until the cleanup."""
     threading.Thread(target=server.serve_forever, daemon=True).start()
     cleanup.callback(server.server_close)
@@ -58,7 +58,7 @@ class Service:
 
         server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler)
         server.daemon_threads = True
-        serve(server, cleanup)
+        _serve(server, cleanup)
         return Address("127.0.0.1", server.server_address[1])
 
     def start_dns(self, host: str, cleanup: ExitStack) -> None:
@@ -76,7 +76,7 @@ class Service:
                 records = (struct.pack(">3HIH4s", 0xC00C, 1, 1, 0, 4, socket.inet_aton(each)) for each in hosts)
                 listener.sendto(header + question + b"".join(records), self.client_address)
 
-        serve(socketserver.UDPServer((host, DNS_PORT), Handler), cleanup)
+        _serve(socketserver.UDPServer((host, DNS_PORT), Handler), cleanup)
 
 
 class TraceBackend:

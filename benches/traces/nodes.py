@@ -4,8 +4,8 @@ import shutil
 from collections.abc import Sequence
 from pathlib import Path
 
-from processes import Address, Process, Workspace, fetch, free_address
 from stateful_set import GRACE_SECONDS, StatefulSet
+from support.process import Address, Process, Workspace, fetch, free_address
 
 EXAMPLE = Path(__file__).parents[2] / "examples/traces/cluster.alloy"
 NODES = 3

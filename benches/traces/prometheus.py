@@ -6,7 +6,7 @@ import urllib.parse
 from pathlib import Path
 from typing import Any
 
-from processes import Workspace, fetch, free_address, metric_sum
+from support.process import Workspace, fetch, free_address, metric_sum
 
 
 class Prometheus:

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from mocks import Service
-from processes import Address, Process
+from support.process import Address, Process
 
 PRE_STOP_SECONDS = 5
 # The grace period of the preset, which includes the hook.
@@ -78,8 +78,7 @@ class StatefulSet(ABC):
     def check_running(self) -> None:
         """Fails if a pod has exited by itself."""
         for process in self.pods.values():
-            if process.exit_status() is not None:
-                raise process.failure("has exited")
+            process.check_running()
 
     def _start(self, ordinal: int) -> None:
         process = self.pods[ordinal] = self.spawn(ordinal)

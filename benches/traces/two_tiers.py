@@ -7,8 +7,8 @@ from abc import abstractmethod
 from collections.abc import Mapping
 from pathlib import Path
 
-from processes import Address, Process, Workspace, free_address
 from stateful_set import StatefulSet
+from support.process import Address, Process, Workspace, free_address
 
 # The fewest that tolerate the loss of one.
 BALANCERS = 2

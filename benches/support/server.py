@@ -6,9 +6,10 @@ import re
 import threading
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
+from http import HTTPStatus
 from typing import NamedTuple, cast
 
-from processes import Address
+from support.process import Address
 
 CONTENT_LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 
@@ -16,9 +17,9 @@ CONTENT_LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
 Handler = Callable[[str, bytes], bytes]
 
 
-def response(content_type: str, body: bytes, headers: Sequence[str] = ()) -> bytes:
-    """Encodes a response with status 200."""
-    lines = ["HTTP/1.1 200 OK", f"Content-Type: {content_type}", f"Content-Length: {len(body)}", *headers]
+def response(content_type: str, body: bytes, headers: Sequence[str] = (), status: HTTPStatus = HTTPStatus.OK) -> bytes:
+    """Encodes a complete response."""
+    lines = [f"HTTP/1.1 {status.value} {status.phrase}", f"Content-Type: {content_type}", f"Content-Length: {len(body)}", *headers]
     return "\r\n".join([*lines, "", ""]).encode() + body
 
 

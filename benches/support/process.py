@@ -1,14 +1,18 @@
 """Starts programs on loopback addresses, and reads their metrics and their resource usage on Linux."""
 
+import argparse
 import http.client
 import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
+import sys
+import tempfile
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, closing
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -55,6 +59,26 @@ def sleep_until(moment: float) -> None:
     time.sleep(max(0, moment - time.time()))
 
 
+def executable(name: str) -> Path:
+    """Resolves an argument that is a file, or a program in `PATH`. Processes run in other directories."""
+    path = shutil.which(os.path.abspath(name)) or shutil.which(name)
+    if not path:
+        raise argparse.ArgumentTypeError(f"{name} is not an executable file")
+    return Path(path).resolve()
+
+
+def version(program: Path) -> str:
+    """Returns the first line that `--version` prints."""
+    output = subprocess.run([program, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
+    return output.stdout.partition("\n")[0]
+
+
+def memory_mib(pid: int, field: str) -> float:
+    """Returns a field of a process's status, which is 0 after the exit."""
+    found = re.search(rf"{field}:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())
+    return int(found[1]) / 1024 if found else 0
+
+
 class Process:
     """A child process. It stays a zombie until `close`, so its CPU time is readable after its exit."""
 
@@ -62,6 +86,7 @@ class Process:
         self.log = log
         with log.open("a") as output:
             self._child = subprocess.Popen(command, cwd=log.parent, env=environment, stdout=output, stderr=output)
+        self.pid = self._child.pid
 
     def close(self) -> None:
         """Kills and reaps the process."""
@@ -70,20 +95,25 @@ class Process:
 
     def send(self, number: signal.Signals) -> None:
         """Sends a signal. `Popen.send_signal` would reap the process."""
-        os.kill(self._child.pid, number)
+        os.kill(self.pid, number)
 
     def exit_status(self) -> int | None:
         """Returns the exit code or the number of the fatal signal, or `None` while the process runs."""
-        result = os.waitid(os.P_PID, self._child.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
+        result = os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOHANG | os.WNOWAIT)
         return result.si_status if result else None
 
     def failure(self, reason: str) -> RuntimeError:
         """Returns an error with the end of the log."""
         return RuntimeError(f"{self.log.stem} {reason}:\n{self.log.read_text()[-3000:]}")
 
-    def wait_until_ready(self, probe: Callable[[], object]) -> None:
+    def check_running(self) -> None:
+        """Fails if the process has exited."""
+        if self.exit_status() is not None:
+            raise self.failure("has exited")
+
+    def wait_until_ready(self, probe: Callable[[], object], seconds: float = START_TIMEOUT_SECONDS) -> None:
         """Calls a probe until it raises no `OSError`."""
-        deadline = time.time() + START_TIMEOUT_SECONDS
+        deadline = time.time() + seconds
         while self.exit_status() is None and time.time() < deadline:
             try:
                 probe()
@@ -105,14 +135,23 @@ class Process:
             raise self.failure(f"did not stop cleanly (status {self.exit_status()})")
 
     def cpu_seconds(self) -> float:
-        """Returns the user and system time."""
-        fields = Path(f"/proc/{self._child.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        """Returns the user and system time, from the clock of clock_getcpuclockid(3). /proc counts in steps of 10 ms."""
+        return time.clock_gettime(~self.pid << 3 | 2)
 
     def memory_mib(self, field: str) -> float:
         """Returns a field of the process's status, which is 0 after the exit."""
-        found = re.search(rf"{field}:\s+(\d+)", Path(f"/proc/{self._child.pid}/status").read_text())
-        return int(found[1]) / 1024 if found else 0
+        return memory_mib(self.pid, field)
+
+    def sleeps_by_thread(self) -> dict[str, int]:
+        """Returns the voluntary context switches of each thread. Each of them precedes a wake-up."""
+        counts = {}
+        for thread in Path(f"/proc/{self.pid}/task").iterdir():
+            # The thread may have ended.
+            with suppress(OSError):
+                if found := re.search(r"^voluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text(), re.MULTILINE):
+                    counts[thread.name] = int(found[1])
+
+        return counts
 
 
 @dataclass(frozen=True)
@@ -132,8 +171,18 @@ class Workspace:
         (self.directory / name).write_text(text)
         return self.directory / name
 
-    def spawn(self, name: str, command: Sequence[str | Path], **environment: str) -> Process:
+    def spawn(self, name: str, command: Sequence[str | Path], /, **environment: str) -> Process:
         """Starts a process. It inherits only `PATH`, so that no proxy or flag of the caller applies."""
         process = Process(command, self.directory / f"{name}.log", {"PATH": os.environ["PATH"], **environment})
         self.cleanup.callback(process.close)
         return process
+
+
+@contextmanager
+def open_workspace(kept: Path | None = None) -> Iterator[Workspace]:
+    """Yields a workspace in the new directory `kept`, or in a temporary one. SIGTERM also runs the cleanup."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
+    with ExitStack() as cleanup:
+        if kept:
+            kept.mkdir(parents=True)
+        yield Workspace(Path(kept or cleanup.enter_context(tempfile.TemporaryDirectory())).resolve(), cleanup)

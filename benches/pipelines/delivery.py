@@ -1,34 +1,17 @@
-"""A backend that accepts every request, and estimates the number of items after the measurement."""
+"""Estimates the number of items that a receiver has stored, after the measurement."""
 
 import gzip
 import random
-from collections import defaultdict
 from collections.abc import Mapping
-from contextlib import ExitStack
-from enum import StrEnum
 from typing import NamedTuple, TypeAlias
 
 from metrics import SERIES_PER_HISTOGRAM
 from pods import REPLICA_SET_HASH
-from server import response, serve
-from wire import nested_fields, read_varint, snappy_decompress
+from support.receiver import Route
+from support.wire import nested_fields, read_varint, snappy_decompress
 
 # Decoding everything in Python would take longer than the measurement.
 DECODED_BYTES_PER_ROUTE = 4 * 2**20
-# A sender of remote write 2.0 requires these counts, and accepts one that is too high.
-WRITTEN_HEADERS = [f"X-Prometheus-Remote-Write-{kind}-Written: 100000" for kind in ("Samples", "Histograms", "Exemplars")]
-
-
-class Route(StrEnum):
-    """The path of a protocol."""
-
-    REMOTE_WRITE = "/api/v1/write"
-    REMOTE_WRITE_2 = "/api/v2/write"
-    LOKI = "/loki/api/v1/push"
-    OTLP_METRICS = "/v1/metrics"
-    OTLP_LOGS = "/v1/logs"
-    OTLP_TRACES = "/v1/traces"
-
 
 # Maps the number of a field to its own layout, or to the number of items that it represents.
 Layout: TypeAlias = Mapping[int, "Layout | int"]
@@ -80,21 +63,3 @@ def estimate(route: Route, bodies: list[bytes]) -> Delivery:
             break
 
     return Delivery(items * total_bytes / max(decoded_bytes, 1), sum(map(len, bodies)), names_pods)
-
-
-class Receiver:
-    """Stores the bodies of requests by their path."""
-
-    def __init__(self, cleanup: ExitStack) -> None:
-        self._bodies: defaultdict[str, list[bytes]] = defaultdict(list)
-        self.url = f"http://{serve(self._accept, cleanup)}"
-
-    def _accept(self, path: str, body: bytes) -> bytes:
-        if body:
-            self._bodies[path].append(body)
-        return response("application/x-protobuf", b"", WRITTEN_HEADERS if path == Route.REMOTE_WRITE_2 else ())
-
-    def take(self) -> defaultdict[str, list[bytes]]:
-        """Returns the bodies since the previous call."""
-        bodies, self._bodies = self._bodies, defaultdict(list)
-        return bodies

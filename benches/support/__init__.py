@@ -1,0 +1,1 @@
+"""The code that the Python benchmarks share. It needs Linux, and only the standard library."""
