@@ -96,7 +96,7 @@ fn sanitize(name: &str) -> String {
 }
 
 /// The sensor types with their scale factors and unit suffixes. Longer prefixes come first.
-const SENSOR_TYPES: [(&str, f64, &str); 13] = [
+const SENSOR_TYPES: [(&str, f64, &str); 14] = [
     ("update_interval", 1e-3, "seconds"),
     ("beep_enable", 1.0, ""),
     ("humidity", 1e-6, ""),
@@ -107,6 +107,7 @@ const SENSOR_TYPES: [(&str, f64, &str); 13] = [
     ("curr", 1e-3, "amps"),
     ("freq", 1.0, ""),
     ("fan", 1.0, ""),
+    ("vrm", 1.0, ""),
     ("pwm", 1.0, ""),
     ("cpu", 1e-3, "volts"),
     ("in", 1e-3, "volts"),
@@ -190,6 +191,7 @@ fn metric_name_and_value(
     let name = format!("node_hwmon_{kind}{part}");
     match (kind, element) {
         ("beep_enable", _) => ("node_hwmon_beep_enabled".to_owned(), f64::from(u8::from(value == 1.0))),
+        ("vrm", _) => ("node_hwmon_voltage_regulator_version".to_owned(), value),
         (_, "fault" | "alarm") => (name, value),
         (_, "beep") => (format!("{name}_enabled"), value),
         ("temp", "type") => (name, value),
