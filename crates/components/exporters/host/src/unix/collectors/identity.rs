@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use adjtimex::ClockState;
 use component::exporter::{Kind, Page};
 
 use super::super::host::{Host, invalid_data, number};
@@ -125,7 +126,11 @@ pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
 
 /// Collects the clock synchronisation state from `adjtimex(2)`.
 pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
-    let clock = adjtimex::state()?;
+    write_clock_state(&adjtimex::state()?, out);
+    Ok(())
+}
+
+fn write_clock_state(clock: &ClockState, out: &mut Page) {
     for (name, help, value) in [
         (
             "offset_seconds",
@@ -163,7 +168,6 @@ pub fn timex(_: &mut Host, out: &mut Page) -> io::Result<()> {
     ] {
         out.counter(format_args!("node_timex_{name}"), help).add_unlabeled(value);
     }
-    Ok(())
 }
 
 /// Collects the firmware's DMI information. Only root can read the serial numbers.
@@ -260,4 +264,55 @@ pub fn rapl(host: &mut Host, out: &mut Page) -> io::Result<()> {
             .add(&[("index", &index), ("path", &path.to_string_lossy())], joules);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::unix::tests::values::assert_all_samples;
+
+    #[test]
+    fn each_timex_sample_has_the_value_of_its_field() {
+        let clock = ClockState {
+            is_synchronized: true,
+            offset: 2.0,
+            frequency: 3.0,
+            max_error: 4.0,
+            estimated_error: 5.0,
+            status: 6.0,
+            constant: 7.0,
+            tick: 8.0,
+            pps_frequency: 9.0,
+            pps_jitter: 10.0,
+            pps_shift: 11.0,
+            pps_stability: 12.0,
+            pps_jitter_count: 13.0,
+            pps_calibration_count: 14.0,
+            pps_error_count: 15.0,
+            pps_stability_exceeded_count: 16.0,
+            tai_offset: 17.0,
+        };
+
+        let mut out = Page::default();
+        write_clock_state(&clock, &mut out);
+
+        let expected = "node_timex_sync_status 1\n\
+            node_timex_offset_seconds 2\n\
+            node_timex_frequency_adjustment_ratio 3\n\
+            node_timex_maxerror_seconds 4\n\
+            node_timex_estimated_error_seconds 5\n\
+            node_timex_status 6\n\
+            node_timex_loop_time_constant 7\n\
+            node_timex_tick_seconds 8\n\
+            node_timex_pps_frequency_hertz 9\n\
+            node_timex_pps_jitter_seconds 10\n\
+            node_timex_pps_shift_seconds 11\n\
+            node_timex_pps_stability_hertz 12\n\
+            node_timex_pps_jitter_total 13\n\
+            node_timex_pps_calibration_total 14\n\
+            node_timex_pps_error_total 15\n\
+            node_timex_pps_stability_exceeded_total 16\n\
+            node_timex_tai_offset_seconds 17";
+        assert_all_samples(&out.finish(), expected);
+    }
 }

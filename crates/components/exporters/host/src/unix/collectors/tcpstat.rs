@@ -43,14 +43,7 @@ pub fn tcpstat(_: &mut Host, out: &mut Page) -> io::Result<()> {
     let mut sockets = SocketStats::default();
     sockets.count(AddressFamily::INET)?;
     let _ = sockets.count(AddressFamily::INET6); // The kernel may lack IPv6.
-    let family =
-        out.gauge("node_tcp_connection_states", "Number of TCP sockets in each state, and queued bytes.");
-    for (state, count) in STATES.into_iter().zip(sockets.states).filter(|(_, count)| *count > 0.0) {
-        family.add(&[("state", state)], count);
-    }
-    for (queue, bytes) in ["rx_queued_bytes", "tx_queued_bytes"].into_iter().zip(sockets.queued) {
-        family.add(&[("state", queue)], bytes);
-    }
+    sockets.write(out);
     Ok(())
 }
 
@@ -71,5 +64,60 @@ impl SocketStats {
             *bytes += f64::from(read_u32(socket, offset)?);
         }
         Some(())
+    }
+
+    fn write(&self, out: &mut Page) {
+        let family =
+            out.gauge("node_tcp_connection_states", "Number of TCP sockets in each state, and queued bytes.");
+        for (state, count) in STATES.into_iter().zip(self.states).filter(|(_, count)| *count > 0.0) {
+            family.add(&[("state", state)], count);
+        }
+        for (queue, bytes) in ["rx_queued_bytes", "tx_queued_bytes"].into_iter().zip(self.queued) {
+            family.add(&[("state", queue)], bytes);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::unix::tests::values::assert_all_samples;
+
+    /// Encodes an `inet_diag_msg` of sock_diag(7): the family, state, timer and retransmissions, the socket's
+    /// ID, and the expiry, both queues, the user and the inode.
+    fn socket(state: u8) -> Vec<u8> {
+        let numbers = [100_u32, 20, 3, 400, 500].map(u32::to_ne_bytes);
+        [&[2, state, 0, 0][..], &[0xff; 48], numbers.as_flattened()].concat()
+    }
+
+    #[test]
+    fn sockets_are_counted_by_state_and_their_queues_are_summed() {
+        // Each state has as many sockets as its number in `include/net/tcp_states.h`, 66 in total.
+        let mut sockets = SocketStats::default();
+        for state in 1..=11 {
+            (0..state).for_each(|_| sockets.add(&socket(state)).unwrap());
+        }
+
+        let mut out = Page::default();
+        sockets.write(&mut out);
+
+        let expected = [
+            ("established", 1),
+            ("syn_sent", 2),
+            ("syn_recv", 3),
+            ("fin_wait1", 4),
+            ("fin_wait2", 5),
+            ("time_wait", 6),
+            ("close", 7),
+            ("close_wait", 8),
+            ("last_ack", 9),
+            ("listen", 10),
+            ("closing", 11),
+            ("rx_queued_bytes", 66 * 20),
+            ("tx_queued_bytes", 66 * 3),
+        ];
+        let expected =
+            expected.map(|(state, value)| format!("node_tcp_connection_states{{state=\"{state}\"}} {value}"));
+        assert_all_samples(&out.finish(), &expected.join("\n"));
     }
 }

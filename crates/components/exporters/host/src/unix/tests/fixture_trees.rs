@@ -6,41 +6,8 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 
-use super::{Unix, exporter, page};
+use super::{FixtureTree, page};
 use crate::unix::names;
-
-/// A temporary directory with a host's `proc`, `sys`, `root` and `udev` directories.
-struct FixtureTree(tempfile::TempDir);
-
-impl FixtureTree {
-    fn new(files: &[(&str, &str)]) -> Self {
-        let tree = Self(tempfile::tempdir().unwrap());
-        files.iter().for_each(|(path, text)| tree.write(path, text));
-        tree
-    }
-
-    /// Returns the absolute path of a file, and creates its parent directories.
-    fn prepare(&self, path: &str) -> PathBuf {
-        let path = self.0.path().join(path);
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        path
-    }
-
-    /// Writes a file in place, with the final newline that the kernel adds.
-    fn write(&self, path: &str, text: &str) {
-        fs::write(self.prepare(path), format!("{text}\n")).unwrap();
-    }
-
-    /// Builds an exporter that runs one collector on this tree.
-    fn exporter(&self, collector: &str, blocks: &str) -> Unix {
-        let dir = self.0.path().display();
-        exporter(&format!(
-            "procfs_path = \"{dir}/proc\"\nsysfs_path = \"{dir}/sys\"\nrootfs_path = \"{dir}/root\"\n\
-             udev_data_path = \"{dir}/udev\"\nset_collectors = [\"{collector}\"]\n{blocks}"
-        ))
-        .unwrap()
-    }
-}
 
 /// Asserts that the page has exactly one sample of each series, with the given value up to rounding.
 #[track_caller]
@@ -116,29 +83,6 @@ async fn bond_counts_only_links_that_are_up_as_active() {
             ],
         );
     }
-}
-
-#[tokio::test]
-async fn thermal_zones_are_converted_from_millidegrees() {
-    let tree = FixtureTree::new(&[
-        ("sys/class/thermal/thermal_zone0/type", "x86_pkg_temp"),
-        ("sys/class/thermal/thermal_zone0/temp", "71500"),
-        ("sys/class/thermal/thermal_zone1/type", "acpitz"),
-        ("sys/class/thermal/thermal_zone1/temp", "-4250"),
-        ("sys/class/thermal/cooling_device0/type", "Fan"),
-        ("sys/class/thermal/cooling_device0/cur_state", "2"),
-        ("sys/class/thermal/cooling_device0/max_state", "5"),
-    ]);
-
-    assert_samples(
-        &page(&tree.exporter("thermal_zone", "")).await,
-        &[
-            (r#"node_thermal_zone_temp{zone="0",type="x86_pkg_temp"}"#, 71.5),
-            (r#"node_thermal_zone_temp{zone="1",type="acpitz"}"#, -4.25),
-            (r#"node_cooling_device_cur_state{name="0",type="Fan"}"#, 2.0),
-            (r#"node_cooling_device_max_state{name="0",type="Fan"}"#, 5.0),
-        ],
-    );
 }
 
 #[tokio::test]
@@ -229,36 +173,6 @@ async fn file_system_is_read_only_after_a_remount() {
             assert_samples(&page(&exporter).await, &[(series, is_read_only)]);
         }
     }
-}
-
-#[tokio::test]
-async fn disk_metadata_is_read_from_the_udev_database() {
-    let tree = FixtureTree::new(&[
-        ("proc/diskstats", " 253       2 dm-2 1 2 3 4 5 6 7 8 9 2500 7250"),
-        (
-            "udev/b253:2",
-            "S:mapper/vg-db\nE:DM_NAME=vg-db\nE:DM_UUID=LVM-a\nE:DM_VG_NAME=vg\nE:DM_LV_NAME=db\n\
-             E:ID_FS_TYPE=ext4\nE:ID_FS_USAGE=filesystem\nE:ID_FS_UUID=b\nE:ID_FS_VERSION=1.0",
-        ),
-    ]);
-
-    assert_samples(
-        &page(&tree.exporter("diskstats", "")).await,
-        &[
-            (r#"node_disk_io_time_seconds_total{device="dm-2"}"#, 2.5),
-            (r#"node_disk_io_time_weighted_seconds_total{device="dm-2"}"#, 7.25),
-            (
-                "node_disk_device_mapper_info{device=\"dm-2\",name=\"vg-db\",uuid=\"LVM-a\",vg_name=\"vg\",\
-                 lv_name=\"db\",lv_layer=\"\"}",
-                1.0,
-            ),
-            (
-                "node_disk_filesystem_info{device=\"dm-2\",type=\"ext4\",usage=\"filesystem\",uuid=\"b\",\
-                 version=\"1.0\"}",
-                1.0,
-            ),
-        ],
-    );
 }
 
 #[tokio::test]

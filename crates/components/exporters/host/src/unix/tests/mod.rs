@@ -1,8 +1,11 @@
 //! Tests against the local machine, and against machines with missing files.
 
 mod fixture_trees;
+pub mod values;
 
 use std::collections::BTreeSet;
+use std::fs;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use component::Services;
@@ -22,6 +25,39 @@ async fn page(exporter: &Unix) -> String {
     let mut families = Families::default();
     exporter.collect(&Scrape::with_timeout(Duration::from_secs(60)), &mut families).await.unwrap();
     families.into_text()
+}
+
+/// A temporary directory with a host's `proc`, `sys`, `root` and `udev` directories.
+struct FixtureTree(tempfile::TempDir);
+
+impl FixtureTree {
+    fn new(files: &[(&str, &str)]) -> Self {
+        let tree = Self(tempfile::tempdir().unwrap());
+        files.iter().for_each(|(path, text)| tree.write(path, text));
+        tree
+    }
+
+    /// Returns the absolute path of a file, and creates its parent directories.
+    fn prepare(&self, path: &str) -> PathBuf {
+        let path = self.0.path().join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        path
+    }
+
+    /// Writes a file in place, with the final newline that the kernel adds.
+    fn write(&self, path: &str, text: &str) {
+        fs::write(self.prepare(path), format!("{text}\n")).unwrap();
+    }
+
+    /// Builds an exporter that runs one collector on this tree.
+    fn exporter(&self, collector: &str, blocks: &str) -> Unix {
+        let dir = self.0.path().display();
+        exporter(&format!(
+            "procfs_path = \"{dir}/proc\"\nsysfs_path = \"{dir}/sys\"\nrootfs_path = \"{dir}/root\"\n\
+             udev_data_path = \"{dir}/udev\"\nset_collectors = [\"{collector}\"]\n{blocks}"
+        ))
+        .unwrap()
+    }
 }
 
 #[tokio::test]
@@ -135,8 +171,8 @@ async fn reused_device_name_is_read_as_a_new_device() {
     let dir = tempfile::tempdir().unwrap();
     let devices = dir.path().join("class/net");
     let device = |name: &str, mtu: &str| {
-        std::fs::create_dir_all(devices.join(name)).unwrap();
-        std::fs::write(devices.join(name).join("mtu"), mtu).unwrap();
+        fs::create_dir_all(devices.join(name)).unwrap();
+        fs::write(devices.join(name).join("mtu"), mtu).unwrap();
     };
     device("eth0", "1500");
     let exporter = exporter(&format!(
@@ -145,7 +181,7 @@ async fn reused_device_name_is_read_as_a_new_device() {
     ));
     let exporter = exporter.unwrap();
     assert!(page(&exporter).await.contains("node_network_mtu_bytes{device=\"eth0\"} 1500"));
-    std::fs::rename(devices.join("eth0"), devices.join("wan0")).unwrap();
+    fs::rename(devices.join("eth0"), devices.join("wan0")).unwrap();
     device("eth0", "9000");
     let page = page(&exporter).await;
     for mtu in ["{device=\"eth0\"} 9000", "{device=\"wan0\"} 1500"] {
@@ -158,8 +194,8 @@ async fn absent_hardware_is_rechecked_after_a_uevent() {
     let dir = tempfile::tempdir().unwrap();
     let write = |path: &str, text: &str| {
         let path = dir.path().join(path);
-        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-        std::fs::write(path, text).unwrap();
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
     };
     write("kernel/uevent_seqnum", "7\n");
     let root = dir.path().display();
@@ -184,12 +220,12 @@ async fn absent_hardware_is_rechecked_after_a_uevent() {
 #[tokio::test]
 async fn os_release_change_is_detected() {
     let dir = tempfile::tempdir().unwrap();
-    std::fs::create_dir(dir.path().join("etc")).unwrap();
+    fs::create_dir(dir.path().join("etc")).unwrap();
     let root = dir.path().display();
     let exporter = exporter(&format!("rootfs_path = \"{root}\"\nset_collectors = [\"os\"]")).unwrap();
     for version in ["12", "13"] {
-        std::fs::write(dir.path().join("new"), format!("VERSION_ID={version}\n")).unwrap();
-        std::fs::rename(dir.path().join("new"), dir.path().join("etc/os-release")).unwrap();
+        fs::write(dir.path().join("new"), format!("VERSION_ID={version}\n")).unwrap();
+        fs::rename(dir.path().join("new"), dir.path().join("etc/os-release")).unwrap();
         for _ in 0..2 {
             assert!(page(&exporter).await.contains(&format!("version_id=\"{version}\"")));
         }
