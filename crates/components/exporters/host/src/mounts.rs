@@ -75,6 +75,12 @@ impl Mount {
 /// The result of `statfs`.
 pub type StatfsResult = Result<StatFs, String>;
 
+/// Converts a block count of `state` to bytes. Its unit is `f_frsize`. `f_bsize` is the preferred size of a
+/// transfer, which can be much larger, as on virtiofs.
+pub fn blocks_to_bytes(blocks: u64, state: &StatFs) -> f64 {
+    blocks as f64 * state.f_frsize as f64
+}
+
 /// A job for a worker thread: mount points with their indexes, and the channel for the results.
 type StatfsJob = (Vec<(usize, PathBuf)>, mpsc::Sender<(usize, StatfsResult)>);
 

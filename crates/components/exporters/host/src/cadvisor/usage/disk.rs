@@ -8,6 +8,7 @@ use component::exporter::Kind;
 use super::CgroupReader;
 use crate::cadvisor::machine::COLUMNS;
 use crate::cadvisor::writer::CgroupWriter;
+use crate::mounts::blocks_to_bytes;
 
 impl CgroupReader<'_> {
     /// Writes disk usage: all file systems for the root cgroup, or the written data for a container.
@@ -24,7 +25,7 @@ impl CgroupReader<'_> {
         if self.cgroup.is_root() {
             for filesystem in self.machine.filesystems() {
                 let (state, device) = (filesystem.stats, &filesystem.device);
-                let size = |blocks| blocks as f64 * state.f_bsize as f64;
+                let size = |blocks| blocks_to_bytes(blocks, &state);
                 add(usage, usage_help, device, size(state.f_blocks.saturating_sub(state.f_bfree)));
                 add(limit, limit_help, device, size(state.f_blocks));
                 add(files, files_help, device, state.f_files as f64);
@@ -44,7 +45,7 @@ impl CgroupReader<'_> {
         let device = self.machine.device_name(&number).unwrap_or_default();
         let bytes = sizes.iter().flatten().map(|size| size.bytes as f64).sum();
         add(usage, usage_help, &device, bytes);
-        add(limit, limit_help, &device, state.f_blocks as f64 * state.f_bsize as f64);
+        add(limit, limit_help, &device, blocks_to_bytes(state.f_blocks, &state));
         add(files, files_help, &device, size.files as f64);
     }
 

@@ -12,7 +12,7 @@ use rustix::fs::StatFs;
 use super::super::arguments;
 use super::super::filter::Filter;
 use super::super::host::Host;
-use crate::mounts::{Mount, StatfsResult, StatfsRunner};
+use crate::mounts::{Mount, StatfsResult, StatfsRunner, blocks_to_bytes};
 
 /// The maximum number of file systems whose `options` file is kept open.
 const MAX_WATCHED: usize = 32;
@@ -169,14 +169,12 @@ fn write_metrics(mounts: &[Mount], statfs_results: &[StatfsResult], out: &mut Pa
     });
     type StatField = fn(&StatFs) -> f64;
     let gauges: [(&str, &str, StatField); 5] = [
-        ("size_bytes", "Size of the file system in bytes.", |state| {
-            state.f_blocks as f64 * state.f_bsize as f64
-        }),
+        ("size_bytes", "Size of the file system in bytes.", |state| blocks_to_bytes(state.f_blocks, state)),
         ("free_bytes", "Free space of the file system in bytes.", |state| {
-            state.f_bfree as f64 * state.f_bsize as f64
+            blocks_to_bytes(state.f_bfree, state)
         }),
         ("avail_bytes", "Space available to non-root users, in bytes.", |state| {
-            state.f_bavail as f64 * state.f_bsize as f64
+            blocks_to_bytes(state.f_bavail, state)
         }),
         ("files", "Total number of inodes.", |state| state.f_files as f64),
         ("files_free", "Number of free inodes.", |state| state.f_ffree as f64),
@@ -190,8 +188,44 @@ fn write_metrics(mounts: &[Mount], statfs_results: &[StatfsResult], out: &mut Pa
 mod tests {
     use std::fs;
     use std::os::unix::fs::symlink;
+    use std::path::Path;
 
     use super::*;
+    use crate::unix::tests::values::assert_all_samples;
+
+    /// The fields are described in statfs(2) and statvfs(3). virtiofs has these two block sizes.
+    #[test]
+    fn each_sample_has_the_value_of_its_statfs_field() {
+        let mut state = rustix::fs::statfs("/").unwrap();
+        state.f_bsize = 1 << 20;
+        state.f_frsize = 4096;
+        state.f_blocks = 1000;
+        state.f_bfree = 300;
+        state.f_bavail = 250;
+        state.f_files = 70;
+        state.f_ffree = 60;
+        let table = "31 1 0:40 / /data ro - virtiofs share rw\n32 1 0:41 / /lost rw - nfs4 server:/a rw";
+
+        let mut out = Page::default();
+        let results = [Ok(state), Err("stale file handle".to_owned())];
+        write_metrics(&Mount::parse_table(table, Path::new("/")), &results, &mut out);
+
+        let data = r#"{device="share",mountpoint="/data",fstype="virtiofs",device_error=""}"#;
+        let lost =
+            r#"{device="server:/a",mountpoint="/lost",fstype="nfs4",device_error="stale file handle"}"#;
+        let expected = format!(
+            "node_filesystem_size_bytes{data} 4096000\n\
+             node_filesystem_free_bytes{data} 1228800\n\
+             node_filesystem_avail_bytes{data} 1024000\n\
+             node_filesystem_files{data} 70\n\
+             node_filesystem_files_free{data} 60\n\
+             node_filesystem_readonly{data} 1\n\
+             node_filesystem_device_error{data} 0\n\
+             node_filesystem_readonly{lost} 0\n\
+             node_filesystem_device_error{lost} 1"
+        );
+        assert_all_samples(&out.finish(), &expected);
+    }
 
     #[test]
     fn watcher_detects_emergency_read_only_state() {
