@@ -18,7 +18,7 @@ from sources import create_log_file, send_exports, serve_target, write_logs
 from support.process import Workspace
 from support.receiver import Route
 
-CONFIGURATIONS = Path(__file__).resolve().parents[2] / "crates/tools/loadtest/reference"
+CONFIGURATIONS = Path(__file__).resolve().parents[2] / "crates/testing/rig/reference"
 
 # Two fifths of the pods are scraped, which makes 500,000 series. Another fifth exports OTLP, and all write logs.
 PODS = 1250
@@ -70,7 +70,7 @@ class Bridge(NamedTuple):
 
 
 GATEWAY = "otelcol.processor.attributes.gateway.input"
-# These two tables follow `loadtest::reference::config`.
+# These two tables follow `rig::reference::config`.
 DESTINATIONS: Mapping[str, Mapping[Signal, Output]] = {
     "prometheus-and-loki": {
         Signal.METRICS: Output("prometheus.remote_write.metrics.receiver", Route.REMOTE_WRITE),
