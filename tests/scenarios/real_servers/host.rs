@@ -82,8 +82,6 @@ async fn synthetic_host_metrics_match_node_exporter() {
     let excluded = [
         "node_scrape_collector_duration_seconds",
         // Debian's version has these names on the wrong columns.
-        "method=LayoutGet",
-        "method=GetDeviceInfo",
         "method=Verify",
         "method=Write,proto=4",
         "method=RelLockOwner",
