@@ -13,7 +13,7 @@ use model::{LabelsBuilder, re2};
 use otelcol_components::receiver::{faro, fluentforward, influxdb, jaeger, kafka, nginx, syslog, zipkin};
 use otlp::Telemetry;
 use prometheus_components::receive_http::decoder::{Options, Rejections, RequestDecoder, Version};
-use prometheus_components::scrape::{fuzz_claims, fuzz_downstream_state, fuzz_handover_order};
+use prometheus_components::scrape::{fuzz_claims, fuzz_downstream_state};
 use pyroscope_components::{ebpf, java};
 
 libfuzzer_sys::fuzz_target!(
@@ -196,7 +196,6 @@ fn queue_seeds() -> Vec<Vec<u8>> {
 fn scrape_peers(data: &[u8]) {
     fuzz_claims(data);
     fuzz_downstream_state(data);
-    fuzz_handover_order(data);
 }
 
 fn scrape_peer_seeds() -> Vec<Vec<u8>> {
@@ -205,7 +204,6 @@ fn scrape_peer_seeds() -> Vec<Vec<u8>> {
         join![claim],
         join![claim, words(&[2]), b"\0\0\0\0", words(&[3, 4]), b"\0"],
         join![b"\0\0\0\0\x01\0\0\0\x01a\0\0\0\x01b"],
-        join![b"\x01\0\x01\x01a\x01\0\x02\0"],
     ]
 }
 

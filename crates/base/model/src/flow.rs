@@ -119,16 +119,11 @@ pub trait QueueControl {
     fn flush(&self);
 
     /// Holds back further data from `source`, because another node still has earlier data of that source to
-    /// send, and receivers reject out-of-order data. Calling it again while paused makes the data received so
-    /// far the data that must be acknowledged.
+    /// send, and receivers reject out-of-order data.
     fn pause(&self, source: u64);
 
     /// Sends the data of `source` that was held back.
     fn resume(&self, source: u64);
-
-    /// Returns whether the receiver has accepted or rejected all data from `source` before the last
-    /// [`QueueControl::pause`]. Always true after the queue has stopped.
-    fn is_acknowledged(&self, source: u64) -> bool;
 
     /// Whether this is a [`TransientBuffer`], whose [`Capacity::Full`] does not describe a queue.
     fn is_transient_buffer(&self) -> bool {
@@ -183,10 +178,6 @@ impl QueueControl for NoQueue {
     fn pause(&self, _: u64) {}
 
     fn resume(&self, _: u64) {}
-
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
 }
 
 /// A transient buffer in front of queues, such as a batch that is being filled. It adds no capacity:
@@ -243,10 +234,6 @@ impl QueueControl for TransientBuffer<'_> {
     fn pause(&self, _: u64) {}
 
     fn resume(&self, _: u64) {}
-
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
 }
 
 /// The capacity state of a queue.
@@ -304,11 +291,13 @@ pub trait Downstream<S: Signal>: Consume<S> {
         durable
     }
 
-    /// Returns whether [`QueueControl::is_acknowledged`] is true for all queues.
-    fn is_acknowledged(&self, kind: S::Kind, source: u64) -> bool {
-        let mut all_acknowledged = true;
-        self.queues(kind, &mut |queue| all_acknowledged = all_acknowledged && queue.is_acknowledged(source));
-        all_acknowledged
+    /// Makes the queues send the next data of `source` after its older data on other nodes. A pause begins
+    /// that ordering, which continues after the pause has ended.
+    fn order_after_other_nodes(&self, kind: S::Kind, source: u64) {
+        self.for_each_queue(kind, |queue| {
+            queue.pause(source);
+            queue.resume(source);
+        });
     }
 
     /// Calls `action` for every queue, for example to flush, pause or resume it.
@@ -377,10 +366,6 @@ mod tests {
         fn pause(&self, _: u64) {}
 
         fn resume(&self, _: u64) {}
-
-        fn is_acknowledged(&self, _: u64) -> bool {
-            self.1
-        }
     }
 
     struct Pipeline(Vec<Queue>);
@@ -437,9 +422,9 @@ mod tests {
     }
 
     #[test]
-    fn durability_needs_one_queue_and_acknowledgment_needs_all() {
+    fn durability_needs_one_queue() {
         let pipeline = Pipeline(vec![Queue(Capacity::Available, true), Queue(Capacity::Available, false)]);
-        assert!(pipeline.is_durable(()) && !pipeline.is_acknowledged((), 1));
-        assert!(!Pipeline(vec![]).is_durable(()) && Pipeline(vec![]).is_acknowledged((), 1));
+        assert!(pipeline.is_durable(()));
+        assert!(!Pipeline(vec![]).is_durable(()));
     }
 }

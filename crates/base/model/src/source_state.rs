@@ -112,10 +112,6 @@ impl QueueControl for StateHolder<'_> {
 
     fn resume(&self, _: u64) {}
 
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
-
     fn is_transient_buffer(&self) -> bool {
         true
     }

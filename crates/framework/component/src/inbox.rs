@@ -58,10 +58,6 @@ impl<T> QueueControl for Inbox<T> {
     fn pause(&self, _: u64) {} // ordering only matters for queues that send to an endpoint
 
     fn resume(&self, _: u64) {}
-
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
 }
 
 #[cfg(test)]

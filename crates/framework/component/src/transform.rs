@@ -371,10 +371,6 @@ impl QueueControl for BlockingQueue<'_> {
 
     fn resume(&self, _: u64) {}
 
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
-
     fn count_rejected(&self, items: usize) {
         (self.0)(items);
     }

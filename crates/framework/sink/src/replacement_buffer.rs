@@ -152,10 +152,6 @@ impl<S: Owned> QueueControl for ReplacementBuffer<S> {
     fn resume(&self, source: u64) {
         self.push_control(Buffered::Resume(source));
     }
-
-    fn is_acknowledged(&self, _: u64) -> bool {
-        false // the old queue may still have this source's data on disk
-    }
 }
 
 #[cfg(test)]
@@ -175,7 +171,6 @@ mod tests {
         buffer.consume(samples(1, 1, &[0.0; 2]));
         assert_eq!(dropped.get(), 1, "the second batch exceeds the limit");
         buffer.for_each_queue((), |queue| queue.resume(7));
-        assert!(!QueueControl::is_acknowledged(&*buffer, 1));
         buffer.forward_to(Arc::new(successor.clone()));
         buffer.consume(samples(1, 2, &[0.0]));
         buffer.pause(8);

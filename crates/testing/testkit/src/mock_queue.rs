@@ -1,6 +1,5 @@
 //! A mock queue at the end of a pipeline, which stores all samples and has a configurable capacity.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use model::flow::{Capacity, Consume, QueueControl, Samples};
@@ -23,7 +22,6 @@ struct Shared {
 struct State {
     batches: Vec<Batch>,
     capacity: Option<Capacity>,
-    paused: BTreeSet<u64>,
     calls: Vec<String>,
 }
 
@@ -107,7 +105,6 @@ impl Consume<Samples> for MockQueue {
     }
 }
 
-/// A paused source counts as unacknowledged until it is resumed.
 impl QueueControl for MockQueue {
     fn capacity(&self) -> Capacity {
         self.0.state.lock().capacity.unwrap_or(Capacity::Available)
@@ -122,19 +119,11 @@ impl QueueControl for MockQueue {
     }
 
     fn pause(&self, source: u64) {
-        let mut state = self.0.state.lock();
-        state.paused.insert(source);
-        state.calls.push(format!("pause {source}"));
+        self.0.state.lock().calls.push(format!("pause {source}"));
     }
 
     fn resume(&self, source: u64) {
-        let mut state = self.0.state.lock();
-        state.paused.remove(&source);
-        state.calls.push(format!("resume {source}"));
-    }
-
-    fn is_acknowledged(&self, source: u64) -> bool {
-        !self.0.state.lock().paused.contains(&source)
+        self.0.state.lock().calls.push(format!("resume {source}"));
     }
 }
 

@@ -68,10 +68,6 @@ impl QueueControl for Exporter {
 
     fn resume(&self, _: u64) {}
 
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
-
     fn tenant_keys(&self) -> &[TenantKey] {
         &self.tenant_keys
     }

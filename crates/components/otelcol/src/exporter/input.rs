@@ -210,10 +210,6 @@ impl QueueControl for ExporterQueueControl<'_> {
         self.queue.resume(source);
     }
 
-    fn is_acknowledged(&self, source: u64) -> bool {
-        self.queue.is_acknowledged(source)
-    }
-
     fn tenant_keys(&self) -> &[TenantKey] {
         self.tenant_keys
     }

@@ -146,10 +146,6 @@ impl QueueControl for MockQueue {
     fn pause(&self, _: u64) {}
 
     fn resume(&self, _: u64) {}
-
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
 }
 
 /// A length-delimited protobuf field.

@@ -8,6 +8,7 @@ use aggregate::{Aggregator, PARTITIONS};
 use bytes::Bytes;
 use cluster::ownership::{KeySpec, MAX_STATE_BYTES, StartReason};
 use cluster::{ClaimEvent, ClaimKey, Claims, Cluster, KeyKind, Lease, StartEvent, StopCause, StopEvent};
+use model::flow::Downstream as _;
 use model::source_state::SourceId;
 
 use super::shared::Shared;
@@ -53,7 +54,7 @@ impl Partitions {
 
             // The previous process may have transferred a backlog of these results.
             if shared.cluster.is_some() {
-                keys.iter().for_each(|key| order_after_other_nodes(&shared, *key));
+                keys.iter().for_each(|key| shared.next.load().order_after_other_nodes((), *key));
             }
         }
 
@@ -101,7 +102,7 @@ impl Partitions {
         if was_held && matches!(reason, StartReason::Rescheduled) {
             return;
         }
-        order_after_other_nodes(&self.shared, key);
+        self.shared.next.load().order_after_other_nodes((), key);
 
         self.import_downstream(key, state.as_deref().and_then(Aggregator::attachment));
         if let Some(fetcher) = &self.fetcher {
@@ -184,14 +185,6 @@ impl Partitions {
             self.shared.aggregator.lock().discard(index);
         }
     }
-}
-
-/// Makes the endpoints send the next samples of a partition after the older ones on other nodes.
-fn order_after_other_nodes(shared: &Shared, key: u64) {
-    shared.for_each_queue(|queue| {
-        queue.pause(key);
-        queue.resume(key);
-    });
 }
 
 fn source_of(key: u64) -> SourceId {

@@ -8,7 +8,6 @@ mod arguments;
 mod checks;
 mod continuation;
 mod debug;
-mod handover_order;
 mod identity;
 mod job;
 mod local_exporters;
@@ -39,7 +38,7 @@ pub use operator_settings::OperatorSettings;
 pub use ownership::NodeName;
 
 #[doc(hidden)]
-pub use self::{handover_order::fuzz as fuzz_handover_order, identity::fuzz as fuzz_claims};
+pub use self::identity::fuzz as fuzz_claims;
 #[doc(hidden)]
 pub use crate::downstream_state::fuzz as fuzz_downstream_state;
 
@@ -261,7 +260,6 @@ impl Scrape {
                 join_all(self.replicas.into_iter().map(Replica::remove)).await;
             }
             Stop::Exit | Stop::Restart => {
-                self.replicas.iter().for_each(Replica::mark_exiting);
                 join_all(self.replicas.into_iter().map(|replica| replica.stop(StopReason::Continued))).await;
             }
         }

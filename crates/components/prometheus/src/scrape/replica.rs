@@ -10,7 +10,7 @@ use cluster::{ClaimEvent, Cluster, StopCause, domain_of_rank};
 use component::{BuildError, ClassifiedError, Setup, Targets};
 use futures_util::FutureExt as _;
 use futures_util::future::select_all;
-use model::flow::{Consume, Samples};
+use model::flow::{Consume, Downstream as _, Samples};
 use model::source_state::{self, SourceId};
 use parking_lot::Mutex;
 use scrape::fetch::Transport;
@@ -24,7 +24,6 @@ use tokio::time::{Instant, timeout};
 
 use super::admissions::{self, ReplicaLimits, TargetAdmissions};
 use super::continuation::Continuations;
-use super::handover_order::HandoverOrder;
 use super::identity::{PoolRegistration, ReplicaClaims, ReplicaKeys};
 use super::ownership::{self, TargetShare};
 use super::unreached::UnreachedTargets;
@@ -50,8 +49,7 @@ pub(super) struct Replica {
     /// The consumer of the engine, which ends in `sink`. All state of a target is behind it.
     engine_sink: Arc<dyn Consume<Samples>>,
     share: Arc<TargetShare>,
-    /// These two are `None` outside a cluster.
-    handover_order: Option<Arc<HandoverOrder>>,
+    /// `None` outside a cluster.
     unreached: Option<Arc<UnreachedTargets>>,
     started: Instant,
     /// The keys of the last target list.
@@ -106,7 +104,7 @@ impl Replica {
         let share = Arc::new(share.with_limits(limits).with_node_name(setup.services().get()));
 
         let unreached =
-            cluster.clone().map(|cluster| Arc::new(UnreachedTargets::new(sink.clone(), Arc::new(cluster))));
+            cluster.map(|cluster| Arc::new(UnreachedTargets::new(sink.clone(), Arc::new(cluster))));
         let engine_sink: Arc<dyn Consume<Samples>> = match &unreached {
             Some(unreached) => unreached.clone(),
             None => sink.clone(),
@@ -140,7 +138,6 @@ impl Replica {
             sink: sink.clone(),
         });
         let registration = registry.map(|registry| registry.register(&domain, source));
-        let handover_order = cluster.map(|cluster| HandoverOrder::new(cluster, &domain, sink.clone()));
         Ok(Self {
             domain,
             rank,
@@ -148,7 +145,6 @@ impl Replica {
             sink: sink.clone(),
             engine_sink,
             share,
-            handover_order,
             unreached,
             started: Instant::now(),
             keys,
@@ -196,12 +192,14 @@ impl Replica {
 
     /// Orders the targets that stay on this node, because its previous process has transferred their backlog.
     fn order_local_targets(&self, current: &TargetKeys, earlier: TargetKeys) {
-        let is_starting = self.started.elapsed() < DISCOVERY_TIME;
-        let Some(order) = self.handover_order.as_ref().filter(|_| is_starting) else { return };
+        let is_in_cluster = self.unreached.is_some();
+        if !is_in_cluster || self.started.elapsed() >= DISCOVERY_TIME {
+            return;
+        }
 
         let ordered = if earlier.is_shared { TargetKeys::default() } else { earlier };
         for change in current.keys.changes_since(&ordered.keys).iter().filter(|change| change.old.is_none()) {
-            order.on_acquired(change.key, None);
+            self.sink.order_after_other_nodes((), change.key);
         }
     }
 
@@ -255,9 +253,6 @@ impl Replica {
                 let source = SourceId { key: stop.key, replica: self.rank };
                 match stop.handover {
                     Some(handover) => {
-                        if let Some(handover_order) = &self.handover_order {
-                            handover_order.on_handed_over(stop.key);
-                        }
                         while self.handovers.try_join_next().is_some() {}
                         self.handovers.spawn(attribution::inherit(ownership::hand_over(
                             &self.engine,
@@ -291,12 +286,12 @@ impl Replica {
 
     /// Makes the samples of an acquired key wait for the older ones of other nodes.
     fn order_acquired(&self, key: u64, reason: &StartReason) {
-        let (Some(order), Some(unreached)) = (&self.handover_order, &self.unreached) else { return };
+        let Some(unreached) = &self.unreached else { return };
 
         match reason {
-            // Only a release that needs no handshake hands over lost nodes.
-            StartReason::Handover { from } if !unreached.tracks(key) => order.on_acquired(key, Some(from)),
-            StartReason::Handover { .. } | StartReason::Free { .. } => order.on_acquired(key, None),
+            StartReason::Handover { .. } | StartReason::Free { .. } => {
+                self.sink.order_after_other_nodes((), key)
+            }
             StartReason::Returned { .. } | StartReason::Rescheduled => {}
         }
         unreached.on_acquired(key, reason);
@@ -354,13 +349,6 @@ impl Replica {
         while self.handovers.try_join_next().is_some() {}
         let Some(claims) = &self.claims else { return false };
         !self.handovers.is_empty() || self.share.holds_any() || claims.holds_any().await
-    }
-
-    /// Records that the process is exiting, so that no more keys are reported as delivered.
-    pub(super) fn mark_exiting(&self) {
-        if let Some(handover_order) = &self.handover_order {
-            handover_order.mark_exiting();
-        }
     }
 
     /// Stops scraping and ends scrapes in progress.

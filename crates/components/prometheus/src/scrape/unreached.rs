@@ -112,7 +112,7 @@ impl UnreachedTargets {
 
     /// Returns whether `key` has arrived with lost nodes. Only this type may then pause it for long, because
     /// any resumption ends all pauses.
-    pub(super) fn tracks(&self, key: u64) -> bool {
+    fn tracks(&self, key: u64) -> bool {
         self.failures.lock().contains_key(&key)
     }
 
@@ -252,10 +252,7 @@ impl UnreachedTargets {
         drop(failures);
 
         // The queries during the pause have missed those nodes. A new pause discards their results.
-        self.sink.for_each_queue((), |queue| {
-            queue.pause(key);
-            queue.resume(key);
-        });
+        self.sink.order_after_other_nodes((), key);
     }
 }
 
@@ -351,10 +348,6 @@ mod tests {
 
         fn resume(&self, _: u64) {
             self.0.lock().push("resume");
-        }
-
-        fn is_acknowledged(&self, _: u64) -> bool {
-            true
         }
     }
 

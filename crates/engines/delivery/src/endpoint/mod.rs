@@ -301,10 +301,6 @@ impl<P: Payload> QueueControl for Endpoint<P> {
         self.update_queue(|queue| queue.resume(source));
     }
 
-    fn is_acknowledged(&self, source: u64) -> bool {
-        self.with_queue(|queue| queue.is_acknowledged(source))
-    }
-
     fn flush(&self) {
         self.update_queue(Queue::flush);
     }

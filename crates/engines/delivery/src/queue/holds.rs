@@ -52,8 +52,6 @@ pub(super) struct Pause {
     pub age: Duration,
     /// The data that predates the pause, which does not apply to it.
     pub exempt: Release,
-    /// The data that predates the latest call to pause. The next owner waits for it.
-    pub awaited: Release,
 }
 
 impl<P: Payload> Hold<P> {

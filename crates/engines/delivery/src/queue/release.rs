@@ -79,8 +79,7 @@ impl<P: Payload> Queue<P> {
         }
     }
 
-    /// Holds the data that `source` produces from now on, at least until [`Queue::resume`]. A repeated call
-    /// makes [`Queue::is_acknowledged`] cover the data produced so far.
+    /// Holds the data that `source` produces from now on, at least until [`Queue::resume`].
     pub fn pause(&mut self, source: u64) {
         if self.acquired.len() >= MAX_ACQUIRED {
             self.acquired.clear();
@@ -93,9 +92,9 @@ impl<P: Payload> Queue<P> {
 
         let newest = self.times_outside_lane(source).max();
         let hold = self.hold(source, newest);
-        let awaited = newest.map_or(Release::Nothing, Release::UpTo);
-        let exempt = hold.pause.map_or(awaited, |pause| pause.exempt);
-        hold.pause = Some(Pause { age: Duration::ZERO, exempt, awaited });
+        let earlier_data = newest.map_or(Release::Nothing, Release::UpTo);
+        let exempt = hold.pause.map_or(earlier_data, |pause| pause.exempt);
+        hold.pause = Some(Pause { age: Duration::ZERO, exempt });
         hold.awaits_data = true;
     }
 
@@ -199,17 +198,6 @@ impl<P: Payload> Queue<P> {
         let expired = if self.is_failing() { 0 } else { self.holds.age_pauses(elapsed) };
         self.release_ready();
         expired + std::mem::take(&mut self.overtaken)
-    }
-
-    /// Returns whether all data of `source` is delivered, except what it has produced during a pause.
-    pub fn is_acknowledged(&self, source: u64) -> bool {
-        let pause = self.holds.sources.get(&source).and_then(|hold| hold.pause);
-        let awaited = pause.map_or(Release::All, |pause| pause.awaited);
-
-        let is_in_lane = self.lanes.index_of(source).is_some();
-        // A local queue indexes held sources only.
-        let is_unknown = !self.is_coordinated() && self.backlog.has_records();
-        !is_in_lane && !is_unknown && !self.times_outside_lane(source).any(|time| awaited.allows(time))
     }
 
     /// Returns times of the payloads of `source` that have not reached their lane. Here and in the following

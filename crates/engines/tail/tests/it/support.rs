@@ -52,10 +52,6 @@ impl QueueControl for MockSink {
     fn pause(&self, _: u64) {}
 
     fn resume(&self, _: u64) {}
-
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
 }
 
 impl MockSink {

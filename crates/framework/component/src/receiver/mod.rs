@@ -152,8 +152,7 @@ impl<S: Signal> Receiver<S> {
         self.fill(TappedConsumer { consumer, tap: setup.tap().clone() });
     }
 
-    /// Stops accepting data. The consumer stays in place, so its queues still report whether their data has
-    /// been acknowledged.
+    /// Stops accepting data. The consumer stays in place, so its queues can still be flushed and resumed.
     pub fn close(&self) {
         self.slot.state.lock().closed_at.get_or_insert_with(Instant::now);
     }
@@ -257,10 +256,6 @@ impl QueueControl for ClosedQueue<'_> {
 
     fn resume(&self, source: u64) {
         self.queue.inspect(|queue| queue.resume(source));
-    }
-
-    fn is_acknowledged(&self, source: u64) -> bool {
-        self.queue.is_none_or(|queue| queue.is_acknowledged(source))
     }
 
     fn source_state(&self) -> Option<&dyn model::source_state::SourceState> {
@@ -378,15 +373,15 @@ mod tests {
     }
 
     #[test]
-    fn closed_receiver_reports_unacknowledged_data() {
+    fn queues_behind_a_closed_receiver_can_be_resumed() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
         let queue = MockQueue::default();
-        queue.pause(1);
-        receiver.fill(queue);
+        receiver.fill(queue.clone());
         receiver.close();
-        assert!(!receiver.is_acknowledged((), 1) && receiver.is_acknowledged((), 2));
+        receiver.for_each_queue((), |queue| queue.resume(1));
         receiver.clear();
-        assert!(receiver.is_acknowledged((), 1));
+        receiver.for_each_queue((), |queue| queue.resume(2));
+        assert_eq!(queue.calls(), ["resume 1"]);
     }
 
     /// Panics when it gets data.

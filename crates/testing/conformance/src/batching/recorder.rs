@@ -71,10 +71,6 @@ impl QueueControl for TenantQueue {
 
     fn resume(&self, _: u64) {}
 
-    fn is_acknowledged(&self, _: u64) -> bool {
-        true
-    }
-
     fn tenant_keys(&self) -> &[TenantKey] {
         static KEYS: LazyLock<[TenantKey; 1]> = LazyLock::new(|| [TenantKey::Header(TENANT_HEADER.into())]);
         &*KEYS

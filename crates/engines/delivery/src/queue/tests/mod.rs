@@ -384,7 +384,7 @@ fn front_overflow_spills_to_disk_and_replays_in_order() {
     queue.peek(0, 1);
     assert!(queue.woken_by(|queue| queue.complete(0, 2, 0, now)).spool, "the spool must be woken to read");
     assert!(lane(&mut queue, 0).is_empty(), "5 must not overtake what is on disk");
-    assert!(queue.read_capacity() > 0 && !queue.is_empty() && !queue.is_acknowledged(1));
+    assert!(queue.read_capacity() > 0 && !queue.is_empty());
 
     queue.push_replayed(vec![(3, source.batch(1, 3)), (4, source.batch(1, 4))], now);
     queue.finish_write(DiskBacklog::Drained, now);

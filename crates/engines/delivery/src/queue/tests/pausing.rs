@@ -20,14 +20,13 @@ fn held_source_does_not_block_other_sources() {
     assert_eq!(queue.woken_by(|queue| queue.enqueue(source.batch(7, 1), now).unwrap()), Wake::default());
     queue.enqueue(source.batch(8, 2), now).unwrap();
     assert_eq!((lane(&mut queue, 0), queue.usage().held_rows), (vec![2], 1));
-    assert!(queue.is_acknowledged(7), "no data predates the pause");
     queue.pause(7);
-    assert!(!queue.is_acknowledged(7), "a repeated pause covers the held data");
+    assert_eq!(queue.usage().held_rows, 1, "a repeated pause releases nothing");
     queue.resume(7);
     queue.enqueue(source.batch(7, 3), now).unwrap();
     assert_eq!((lane(&mut queue, 0), queue.usage().held_rows), (vec![2, 1, 3], 0));
     queue.complete(0, 3, 0, now);
-    assert!(queue.is_acknowledged(7) && queue.is_acknowledged(8));
+    assert!(queue.is_empty());
 }
 
 #[test]
@@ -63,7 +62,7 @@ fn held_data_spills_to_disk_and_keeps_order() {
     queue.peek(0, 3);
     queue.complete(0, 4, 0, now);
     assert_eq!(queue.take_acknowledged(), [1, 2, 3, 4], "every batch keeps its record");
-    assert!(queue.is_empty() && queue.is_acknowledged(7));
+    assert!(queue.is_empty());
 }
 
 #[test]
@@ -86,23 +85,6 @@ fn batch_released_during_write_keeps_its_record() {
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
     assert_eq!(queue.take_acknowledged(), [11, 12]);
-}
-
-#[test]
-fn backlog_of_one_source_does_not_affect_another() {
-    let now = Instant::now();
-    let mut queue = indexed_queue(1, now);
-    let source = BatchFactory::new(10);
-    for at in 1..=3 {
-        queue.enqueue(source.batch(1, at), now).unwrap();
-    }
-    write(&mut queue, now, &mut 0);
-    queue.finish_write(DiskBacklog::Unread, now);
-    assert!(!queue.is_acknowledged(1) && queue.is_acknowledged(2));
-    let mut restarted = Queue::<Rows>::new(limits(1, 100, true), 1, 100);
-    assert!(!restarted.is_acknowledged(2), "the existing log has not been indexed");
-    restarted.finish_write(DiskBacklog::Drained, now);
-    assert!(restarted.is_acknowledged(2));
 }
 
 #[test]
@@ -143,7 +125,7 @@ fn data_queued_before_pause_is_not_held() {
     queue.peek(0, 1);
     queue.complete(0, 2, 0, now);
     assert!(
-        queue.is_acknowledged(7) && queue.usage().held_rows == 10,
+        lane(&mut queue, 0).is_empty() && queue.usage().held_rows == 10,
         "the older batches are delivered and only newer data is held"
     );
     queue.resume(7);
@@ -184,10 +166,8 @@ fn held_data_waits_for_adopted_data_on_disk() {
     let mut record = 0;
     assert_eq!(timestamps(&write(&mut queue, now, &mut record)), [0, 10, 1, 2, 11]);
     queue.finish_write(DiskBacklog::Unread, now);
-    assert!(!queue.is_acknowledged(7), "some batches are still on disk");
     queue.resume(7);
     assert_eq!(lane(&mut queue, 0), [0], "the remaining batches wait for older data on disk");
-    assert!(!queue.is_acknowledged(7));
     queue.push_replayed(vec![(3, source.batch(7, 1))], now);
     queue.finish_write(DiskBacklog::Unread, now);
     assert_eq!(lane(&mut queue, 0), [0, 1]);
@@ -197,7 +177,7 @@ fn held_data_waits_for_adopted_data_on_disk() {
     queue.peek(0, 4);
     queue.complete(0, 5, 0, now);
     assert_eq!(queue.take_acknowledged(), [1, 3, 4, 2, 5]);
-    assert!(queue.is_empty() && queue.is_acknowledged(7));
+    assert!(queue.is_empty());
 }
 
 #[test]
