@@ -11,7 +11,7 @@ use collector_fuzz::{
 };
 use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
 use loki_components::source::{api, awsfirehose, azure_event_hubs, gcplog, gelf, journal};
-use model::flow::{Consume, QueueControl};
+use model::flow::{Consume, Visitor};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use operators::{Operators, Pipeline, Records, Templates, Value};
@@ -112,7 +112,7 @@ struct Discard;
 impl Consume<Logs> for Discard {
     fn consume(&self, _: Lines<'_>) {}
 
-    fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+    fn walk(&self, (): (), _: &mut dyn Visitor) {}
 }
 
 fn setup() -> Setup {

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use component::{Receiver, Registration, TestDoubles};
-use model::flow::{Capacity, Consume, NoQueue, QueueControl, Samples, Signal};
+use model::flow::{Capacity, Consume, Samples, Signal, Visitor};
 use model::logs::Logs;
 use model::profiles::Profiles;
 use otlp::{Kind, Otlp};
@@ -136,7 +136,7 @@ impl<S: Signal> Consume<S> for Recorder<S> {
         S::acknowledge(data);
     }
 
-    fn queues(&self, _: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&NoQueue(Capacity::Available));
+    fn walk(&self, _: S::Kind, visitor: &mut dyn Visitor) {
+        visitor.gate(&Capacity::Available);
     }
 }

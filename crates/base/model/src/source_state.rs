@@ -1,9 +1,9 @@
 //! Per-target state of components behind `prometheus.scrape`, which moves with the target in a cluster.
 //!
-//! A component implements [`SourceState`] and calls [`visit_with_state`] from [`Consume::queues`]. When a
+//! A component implements [`SourceState`] and passes it to the visitor in [`Consume::walk`]. When a
 //! target moves, the scraping component calls [`export`] on the old owner and [`import`] on the new one.
 
-use crate::flow::{Capacity, Consume, Downstream as _, QueueControl, Samples};
+use crate::flow::{Consume, Downstream as _, Samples};
 
 /// The targets that move between nodes together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -30,30 +30,6 @@ pub trait SourceState {
     fn import(&self, source: SourceId, state: Option<&[u8]>);
 }
 
-/// Implements [`Consume::queues`] for a component with `state` and its `downstream` consumer.
-pub fn visit_with_state(
-    state: &dyn SourceState,
-    downstream: &(impl Consume<Samples> + ?Sized),
-    visit: &mut dyn FnMut(&dyn QueueControl),
-) {
-    visit_after_queues(state, |visit| downstream.queues((), visit), visit);
-}
-
-/// Like [`visit_with_state`], for a component of any signal. `visit_queues` visits the downstream queues.
-pub fn visit_after_queues(
-    state: &dyn SourceState,
-    visit_queues: impl FnOnce(&mut dyn FnMut(&dyn QueueControl)),
-    visit: &mut dyn FnMut(&dyn QueueControl),
-) {
-    // `Full` does not change the combined capacity of other queues, but must not be the only result.
-    let mut capacity = Capacity::Available;
-    visit_queues(&mut |queue| {
-        capacity = Capacity::Full;
-        visit(queue);
-    });
-    visit(&StateHolder { state, capacity });
-}
-
 /// Exports the state of `source` from all components behind `sink`, and returns it by name. The names and
 /// states, plus `overhead` bytes for each, take at most `max_bytes`.
 pub fn export(
@@ -64,8 +40,7 @@ pub fn export(
 ) -> Vec<(String, Vec<u8>)> {
     let mut states: Vec<(String, Vec<u8>)> = Vec::new();
     let mut remaining = max_bytes;
-    sink.for_each_queue((), |queue| {
-        let Some(holder) = queue.source_state() else { return };
+    sink.for_each_state((), |holder| {
         // Several paths can lead to one component.
         if states.iter().any(|(name, _)| name == holder.name()) {
             return;
@@ -83,42 +58,10 @@ pub fn export(
 /// Passes the state of `source` to all components behind `sink`. Those that are not named in `states` get
 /// `None`.
 pub fn import(sink: &(impl Consume<Samples> + ?Sized), source: SourceId, states: &[(&str, &[u8])]) {
-    sink.for_each_queue((), |queue| {
-        if let Some(holder) = queue.source_state() {
-            let state = states.iter().find(|(name, _)| *name == holder.name());
-            holder.import(source, state.map(|(_, state)| *state));
-        }
+    sink.for_each_state((), |holder| {
+        let state = states.iter().find(|(name, _)| *name == holder.name());
+        holder.import(source, state.map(|(_, state)| *state));
     });
-}
-
-/// Represents a component with state among the queues. It buffers no data.
-struct StateHolder<'a> {
-    state: &'a dyn SourceState,
-    capacity: Capacity,
-}
-
-impl QueueControl for StateHolder<'_> {
-    fn capacity(&self) -> Capacity {
-        self.capacity
-    }
-
-    fn is_durable(&self) -> bool {
-        false
-    }
-
-    fn flush(&self) {}
-
-    fn pause(&self, _: u64) {}
-
-    fn resume(&self, _: u64) {}
-
-    fn is_transient_buffer(&self) -> bool {
-        true
-    }
-
-    fn source_state(&self) -> Option<&dyn SourceState> {
-        Some(self.state)
-    }
 }
 
 #[cfg(test)]
@@ -127,23 +70,11 @@ mod tests {
 
     use super::*;
     use crate::Batch;
-    use crate::flow::NoQueue;
+    use crate::flow::Visitor;
 
     const SOURCE: SourceId = SourceId { key: 7, replica: 0 };
 
-    struct Queue(Option<Capacity>);
-
-    impl Consume<Samples> for Queue {
-        fn consume(&self, _: Batch) {}
-
-        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-            if let Some(capacity) = self.0 {
-                visit(&NoQueue(capacity));
-            }
-        }
-    }
-
-    struct Stateful(Mutex<Option<Vec<u8>>>, Queue);
+    struct Stateful(Mutex<Option<Vec<u8>>>);
 
     impl SourceState for Stateful {
         fn name(&self) -> &'static str {
@@ -162,22 +93,14 @@ mod tests {
     impl Consume<Samples> for Stateful {
         fn consume(&self, _: Batch) {}
 
-        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-            visit_with_state(self, &self.1, visit);
-        }
-    }
-
-    #[test]
-    fn state_does_not_change_the_capacity() {
-        for capacity in [None, Some(Capacity::Available), Some(Capacity::Full), Some(Capacity::Blocked)] {
-            let component = Stateful(Mutex::default(), Queue(capacity));
-            assert_eq!(component.capacity(()), Queue(capacity).capacity(()));
+        fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+            visitor.state(self);
         }
     }
 
     #[test]
     fn state_is_exported_by_name_within_the_limit() {
-        let component = Stateful(Mutex::default(), Queue(None));
+        let component = Stateful(Mutex::default());
         let states: [(&str, &[u8]); 2] = [("b", b"other"), ("a", b"state")];
         import(&component, SOURCE, &states);
         assert_eq!(export(&component, SOURCE, 10, 4), [("a".to_owned(), b"state".to_vec())]);

@@ -100,10 +100,10 @@ impl TenantKeys {
         Tenant::of(origin, &self.0.lock())
     }
 
-    /// Adds the keys that the queues behind `next` report now, and returns all keys.
+    /// Adds the keys that the endpoints behind `next` report now, and returns all keys.
     pub fn refresh(&self, output: Kind, next: &Fanout<Otlp>) -> Vec<TenantKey> {
         let mut reported = Vec::new();
-        next.for_each_queue(output, |queue| reported.extend_from_slice(queue.tenant_keys()));
+        next.for_each_metadata_policy(output, |policy| reported.extend_from_slice(policy.tenant_keys()));
 
         let mut keys = self.0.lock();
         for key in reported {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use delivery::{DrainResult, Endpoint, OpenedDelivery, StartError, Status};
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, QueueControl as _, Samples, Visitor};
 use model::{Batch, Labels};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -307,7 +307,7 @@ impl Consume<Samples> for EndpointInput {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&*self.endpoint);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(&*self.endpoint);
     }
 }

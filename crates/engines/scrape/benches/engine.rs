@@ -22,7 +22,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, Samples, Visitor};
 use model::{Batch, Labels};
 use prometheus::Registry;
 use scrape::{Config, Dependencies, Engine, Metrics, StandaloneSlots, StopReason, SystemClock};
@@ -39,7 +39,7 @@ impl Consume<Samples> for CountingSink {
         self.0.fetch_add(batch.len() as u64, Ordering::Relaxed);
     }
 
-    fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+    fn walk(&self, (): (), _: &mut dyn Visitor) {}
 }
 
 fn main() {

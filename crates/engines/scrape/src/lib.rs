@@ -8,7 +8,7 @@
 //!
 //! ```
 //! use std::sync::Arc;
-//! use model::flow::{Consume, QueueControl, Samples};
+//! use model::flow::{Consume, Samples, Visitor};
 //! use model::{Batch, Labels};
 //! use scrape::{Config, StopReason, Engine, Metrics, Dependencies, StandaloneSlots, SystemClock};
 //!
@@ -16,7 +16,7 @@
 //! impl Consume<Samples> for Receiver {
 //!     fn consume(&self, _batch: Batch) {}
 //!
-//!     fn queues(&self, (): (), _visit: &mut dyn FnMut(&dyn QueueControl)) {} // no queues
+//!     fn walk(&self, (): (), _visitor: &mut dyn Visitor) {} // no queues
 //! }
 //!
 //! # #[tokio::main(flavor = "current_thread")]

@@ -97,12 +97,7 @@ enum ComponentState {
 
 impl<S: Signal> Lane<S> {
     fn all_have_capacity(&mut self, kind: S::Kind, next: &dyn Consume<S>) -> bool {
-        let mut all_available = true;
-        next.queues(kind, &mut |queue| {
-            let capacity = queue.capacity();
-            all_available &=
-                capacity == Capacity::Available || capacity == Capacity::Full && queue.is_transient_buffer();
-        });
+        let all_available = next.all_have_capacity(kind);
         self.full_since = if all_available { None } else { self.full_since.or_else(|| Some(Instant::now())) };
         all_available
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use model::flow::{Consume, CopyCost, QueueControl, Signal};
+use model::flow::{Consume, CopyCost, Signal, Visitor};
 use syntax::{Block, Stability};
 
 use crate::component::{BuildError, Component, RunError};
@@ -145,9 +145,9 @@ impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
         B::From::acknowledge(data);
     }
 
-    fn queues(&self, kind: <B::From as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, kind: <B::From as Signal>::Kind, visitor: &mut dyn Visitor) {
         if let Some(kind) = B::output_kind(kind) {
-            self.0.load().next.queues(kind, visit);
+            self.0.load().next.walk(kind, visitor);
         }
     }
 

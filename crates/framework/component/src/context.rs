@@ -21,6 +21,7 @@ use crate::services::Services;
 use crate::supervisor::Supervisor;
 use crate::tap::Tap;
 use crate::updates::Updates;
+use crate::wiring::WiringListeners;
 
 /// The identity and resources that a component has for its whole lifetime.
 #[derive(Clone)]
@@ -36,6 +37,7 @@ pub struct Setup {
     pub(crate) hold: ResourceHold,
     pub(crate) defer_exports: Arc<AtomicBool>,
     pub(crate) supervisor: Supervisor,
+    pub(crate) wiring_listeners: WiringListeners,
 }
 
 /// Tracks whether a running component still holds resources that a successor may need.
@@ -162,6 +164,7 @@ impl Setup {
             hold: ResourceHold::default(),
             defer_exports: Arc::default(),
             supervisor: Supervisor::default(),
+            wiring_listeners: WiringListeners::default(),
         }
     }
 }

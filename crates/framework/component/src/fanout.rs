@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use model::Item;
-use model::flow::{Capacity, Consume, CopyCost, Downstream as _, Owned, QueueControl, Samples, Signal};
+use model::flow::{Capacity, Consume, CopyCost, Downstream as _, Owned, Samples, Signal, Visitor};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
 use self_metrics::Error;
@@ -238,8 +238,8 @@ impl<S: Signal> Consume<S> for Fanout<S> {
         self.trackers[S::kind_index(kind)].track(count, || self.deliver_to_all(data, count));
     }
 
-    fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.receivers.iter().for_each(|receiver| receiver.queues(kind, visit));
+    fn walk(&self, kind: S::Kind, visitor: &mut dyn Visitor) {
+        self.receivers.iter().for_each(|receiver| receiver.walk(kind, visitor));
     }
 
     fn copy_cost(&self) -> CopyCost {

@@ -48,16 +48,6 @@ impl<T> QueueControl for Inbox<T> {
             Capacity::Full
         }
     }
-
-    fn is_durable(&self) -> bool {
-        false
-    }
-
-    fn flush(&self) {}
-
-    fn pause(&self, _: u64) {} // ordering only matters for queues that send to an endpoint
-
-    fn resume(&self, _: u64) {}
 }
 
 #[cfg(test)]

@@ -107,6 +107,17 @@ impl InstanceControl {
         self.updates.accepted()
     }
 
+    /// Whether the component has a receiver, so that its arguments can change where a pipeline leads.
+    #[must_use]
+    pub fn has_receiver(&self) -> bool {
+        self.setup.supervisor.has_inputs()
+    }
+
+    /// Calls the component's [`WiringListener`](crate::WiringListener)s.
+    pub fn notify_wired(&self) {
+        self.setup.supervisor.catch(|| self.setup.wiring_listeners.notify());
+    }
+
     /// Signals the component to stop. Its run loop returns when the shutdown is complete.
     pub fn stop(&self, reason: Stop) {
         self.stop.send_replace(Some(reason));

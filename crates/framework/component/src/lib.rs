@@ -41,6 +41,7 @@ mod targets;
 mod transform;
 mod unsupported;
 mod updates;
+mod wiring;
 
 pub use availability::Unavailable;
 pub use bridge::{Bridge, BridgeComponent};
@@ -74,3 +75,4 @@ pub use target::Target;
 pub use targets::Targets;
 pub use transform::{Flush, Transform, TransformComponent};
 pub use unsupported::{Unsupported, UnsupportedComponent, UnsupportedReason};
+pub use wiring::{Wiring, WiringListener};

@@ -28,6 +28,7 @@ use crate::services::Services;
 use crate::supervisor::Supervisor;
 use crate::tap::Tap;
 use crate::updates::Updates;
+use crate::wiring::WiringListeners;
 
 /// The environment that the runtime provides for building a component.
 pub struct Host {
@@ -383,6 +384,7 @@ impl Setup {
             hold: ResourceHold::default(),
             defer_exports: Arc::default(),
             supervisor: self.supervisor.child(),
+            wiring_listeners: self.wiring_listeners.clone(),
         };
         start::<C>(arguments, Updates::default(), setup, Arc::new(|_| {}))
     }
@@ -405,5 +407,6 @@ fn setup(host: &Host, supervisor: Supervisor) -> Result<Setup, BuildError> {
         hold: ResourceHold::default(),
         defer_exports: Arc::default(),
         supervisor,
+        wiring_listeners: WiringListeners::default(),
     })
 }

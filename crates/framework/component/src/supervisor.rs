@@ -159,6 +159,11 @@ impl Supervisor {
         self.0.inputs.lock().values().filter_map(Weak::upgrade).collect()
     }
 
+    /// Whether the component has a receiver.
+    pub(crate) fn has_inputs(&self) -> bool {
+        !self.0.inputs.lock().is_empty()
+    }
+
     fn suspend_inputs(&self) {
         self.inputs().iter().for_each(|input| input.suspend(self));
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Consume, QueueControl, Signal};
+use model::flow::{Consume, Signal, Visitor};
 use model::{Item, LabelsBuilder};
 
 use crate::fanout::Fanout;
@@ -86,7 +86,7 @@ impl<S: Signal, C: Consume<S>> Consume<S> for TappedConsumer<C> {
         self.consumer.consume(data);
     }
 
-    fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.consumer.queues(kind, visit);
+    fn walk(&self, kind: S::Kind, visitor: &mut dyn Visitor) {
+        self.consumer.walk(kind, visitor);
     }
 }

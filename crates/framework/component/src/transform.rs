@@ -9,15 +9,13 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use model::LabelsBuilder;
-use model::flow::{
-    Capacity, Consume, CopyCost, Downstream as _, NoQueue, QueueControl, Signal, TransientBuffer,
-};
-use model::source_state::{SourceState, visit_after_queues};
+use model::flow::{Capacity, Consume, CopyCost, Downstream as _, Gate, Signal, Visitor};
+use model::source_state::SourceState;
 use syntax::{Block, Stability};
 
 use crate::backlog::RETRY_INTERVAL;
 use crate::component::{BuildError, Component, RunError};
-use crate::context::{Context, Event, Setup};
+use crate::context::{Context, Event, Setup, Stop};
 use crate::drop_trace;
 use crate::fanout::Fanout;
 use crate::permission::Permission;
@@ -227,7 +225,7 @@ impl<T: Transform> Component for TransformComponent<T> {
         self.stage.load().activate();
 
         let mut reported_problem = None;
-        loop {
+        let stop = loop {
             let problem = self.stage.load().transform.problem();
             if std::mem::replace(&mut reported_problem, problem) != problem {
                 match problem {
@@ -266,9 +264,9 @@ impl<T: Transform> Component for TransformComponent<T> {
                     }
                 }
                 Event::Debug(_) => {}
-                Event::Stop(_) => break,
+                Event::Stop(stop) => break stop,
             }
-        }
+        };
         self.receiver.close();
         self.stage.load_full().transform.hand_over().await;
         self.stage.load().release(Flush::All);
@@ -279,6 +277,11 @@ impl<T: Transform> Component for TransformComponent<T> {
         }
         let stage = self.stage.load_full();
         stage.next.backlog.drain(&stage.next).await;
+
+        // Otherwise the receiver keeps the transform, and with it the limits that it has set downstream.
+        if stop == Stop::Removed {
+            self.receiver.clear();
+        }
         Ok(())
     }
 }
@@ -323,27 +326,23 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
         drop_trace::process(&stage.next.owner, || stage.apply(data), may_keep);
     }
 
-    fn queues(&self, kind: <T::Signal as Signal>::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, kind: <T::Signal as Signal>::Kind, visitor: &mut dyn Visitor) {
         let stage = self.0.load();
-        if let Some(emitted_kind) = T::EMITS {
-            if stage.transform.capacity() == Capacity::Blocked {
-                return visit(&BlockingQueue(&|items| stage.transform.count_rejected(kind, items)));
-            }
-            // The input ends at this component, so only the capacity of the queues downstream matters.
-            return visit(&NoQueue(stage.next.capacity(emitted_kind)));
-        }
-        if T::TICK.is_none() {
-            return stage.next.queues(kind, visit);
-        }
         let is_blocked = stage.transform.capacity() == Capacity::Blocked;
-        let buffer = TransientBuffer { is_blocked, flush: &|| stage.release(Flush::All) };
-        match stage.transform.source_state() {
-            Some(state) => visit_after_queues(state, |visit| buffer.queues(&stage.next, kind, visit), visit),
-            None => buffer.queues(&stage.next, kind, visit),
+        if is_blocked {
+            visitor.gate(&BlockingTransform(&|items| stage.transform.count_rejected(kind, items)));
+        }
+        if let Some(emitted_kind) = T::EMITS {
+            // The input ends at this component, so only the capacity of the queues downstream matters.
+            return visitor.gate(&stage.next.capacity(emitted_kind));
         }
 
-        if is_blocked {
-            visit(&BlockingQueue(&|items| stage.transform.count_rejected(kind, items)));
+        if T::TICK.is_some() {
+            visitor.buffer(&|| stage.release(Flush::All));
+        }
+        stage.next.walk(kind, visitor);
+        if let Some(state) = stage.transform.source_state() {
+            visitor.state(state);
         }
     }
 
@@ -354,22 +353,12 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
 }
 
 /// Represents a transform that blocks its sources, and reports their rejected requests to it.
-struct BlockingQueue<'a>(&'a dyn Fn(usize));
+struct BlockingTransform<'a>(&'a dyn Fn(usize));
 
-impl QueueControl for BlockingQueue<'_> {
+impl Gate for BlockingTransform<'_> {
     fn capacity(&self) -> Capacity {
         Capacity::Blocked
     }
-
-    fn is_durable(&self) -> bool {
-        false
-    }
-
-    fn flush(&self) {}
-
-    fn pause(&self, _: u64) {}
-
-    fn resume(&self, _: u64) {}
 
     fn count_rejected(&self, items: usize) {
         (self.0)(items);

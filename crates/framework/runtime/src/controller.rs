@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
-use component::{ComponentHttp, ErrorKind, Health, Services, Tap};
+use component::{ComponentHttp, ErrorKind, Health, Services, Tap, Wiring};
 use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
 use serde_json::Value as Json;
@@ -123,10 +123,12 @@ impl Controller {
             review: OnceLock::new(),
             lints: RwLock::default(),
         });
+        let wiring = Wiring::default();
         let evaluator = Evaluator {
             storage: options.storage,
             stability: options.stability,
-            services: options.services,
+            services: options.services.with(wiring.clone()),
+            wiring,
             metrics,
             changes: Arc::new(ExportChanges::default()),
             restarts: Arc::default(),

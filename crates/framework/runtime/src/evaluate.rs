@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use attribution::Account;
-use component::{ClassifiedError, ErasedArguments, Host, Registration, Services, panic_message};
+use component::{ClassifiedError, ErasedArguments, Host, Registration, Services, Wiring, panic_message};
 use parking_lot::Mutex;
 use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
 use tokio::sync::Notify;
@@ -60,6 +60,8 @@ pub(crate) struct Evaluator {
     pub metrics: Arc<Metrics>,
     pub changes: Arc<ExportChanges>,
     pub restarts: Arc<Restarts>,
+    /// Also among the `services`.
+    pub wiring: Wiring,
     pub logging: Logging,
     /// The serial number of the next component instance.
     pub serial: AtomicU64,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
-use model::flow::{Consume, Owned, QueueControl, Signal};
+use model::flow::{Consume, Owned, Signal, Visitor};
 use prometheus::IntCounter;
 
 /// The endpoints of a component. Each receives all data, and a full endpoint does not affect the others.
@@ -49,7 +49,7 @@ impl<S: Owned> Consume<S> for Outputs<S> {
         last.consume(data);
     }
 
-    fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.consumers.load().iter().for_each(|consumer| consumer.queues(kind, visit));
+    fn walk(&self, kind: S::Kind, visitor: &mut dyn Visitor) {
+        self.consumers.load().iter().for_each(|consumer| consumer.walk(kind, visitor));
     }
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl};
+use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl, Visitor};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 
@@ -117,14 +117,14 @@ impl<S: Owned> Consume<S> for ReplacementBuffer<S> {
         }
     }
 
-    fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, kind: S::Kind, visitor: &mut dyn Visitor) {
         let successor = match &*self.state.lock() {
             State::Buffering { .. } => None,
             State::Forwarding(successor) => Some(successor.clone()),
         };
         match successor {
-            Some(successor) => successor.queues(kind, visit),
-            None => visit(self),
+            Some(successor) => successor.walk(kind, visitor),
+            None => visitor.queue(self),
         }
     }
 }
@@ -142,8 +142,6 @@ impl<S: Owned> QueueControl for ReplacementBuffer<S> {
     fn is_durable(&self) -> bool {
         true
     }
-
-    fn flush(&self) {}
 
     fn pause(&self, source: u64) {
         self.push_control(Buffered::Pause(source));

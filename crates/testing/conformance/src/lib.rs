@@ -132,13 +132,12 @@ impl Suite {
         let reported = sink::receiver_capacity(component.name, &exports)?;
         if reported != Capacity::Blocked {
             return Some(format!(
-                "downstream queues are blocked but the component reports {reported:?}: `queues` omits some"
+                "downstream queues are blocked but the component reports {reported:?}: `walk` omits some"
             ));
         }
         harness.collected.set_capacity(Capacity::Full);
         (sink::receiver_capacity(component.name, &exports)? == Capacity::Available).then(|| {
-            "downstream queues are full but the component reports available capacity: see \
-                 `TransientBuffer`"
+            "downstream queues are full but the component reports available capacity: a buffer must not be visited as a queue"
                 .to_owned()
         })
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use component::{BuildError, Component, Context, Event, RunError, Setup};
-use model::flow::{Capacity, Consume, NoQueue, QueueControl, Samples};
+use model::flow::{Capacity, Consume, Samples, Visitor};
 use model::logs::{Lines, Logs};
 use model::profiles::{Profile, Profiles};
 use model::{Batch, Receipt, Rejection};
@@ -52,8 +52,8 @@ impl NeighborControl {
         }
     }
 
-    fn queue(&self) -> NoQueue {
-        NoQueue(self.0.lock().as_ref().map_or(Capacity::Available, |outage| outage.capacity))
+    fn gate(&self) -> Capacity {
+        self.0.lock().as_ref().map_or(Capacity::Available, |outage| outage.capacity)
     }
 }
 
@@ -62,8 +62,8 @@ impl Consume<Logs> for NeighborControl {
         self.accept(lines.receipt.clone());
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.queue());
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.gate(&self.gate());
     }
 }
 
@@ -72,24 +72,24 @@ impl Consume<Otlp> for NeighborControl {
         telemetry.into_parts().into_iter().for_each(|part| self.accept(part.receipt));
     }
 
-    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.queue());
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        visitor.gate(&self.gate());
     }
 }
 
 impl Consume<Samples> for NeighborControl {
     fn consume(&self, _: Batch) {}
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.queue());
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.gate(&self.gate());
     }
 }
 
 impl Consume<Profiles> for NeighborControl {
     fn consume(&self, _: Profile) {}
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.queue());
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.gate(&self.gate());
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Capacity, Consume, QueueControl};
+use model::flow::{Capacity, Consume, QueueControl, Visitor};
 use model::logs::{Lines, Logs};
 use parking_lot::Mutex;
 
@@ -78,7 +78,7 @@ impl Consume<Logs> for CollectedLines {
         self.lines.lock().extend(owned);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.queue);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(&self.queue);
     }
 }

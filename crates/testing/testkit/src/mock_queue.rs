@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Capacity, Consume, QueueControl, Samples};
+use model::flow::{Capacity, Consume, QueueControl, Samples, Visitor};
 use model::{Batch, LayoutBuilder};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -100,18 +100,14 @@ impl Consume<Samples> for MockQueue {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(self);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(self);
     }
 }
 
 impl QueueControl for MockQueue {
     fn capacity(&self) -> Capacity {
         self.0.state.lock().capacity.unwrap_or(Capacity::Available)
-    }
-
-    fn is_durable(&self) -> bool {
-        false
     }
 
     fn flush(&self) {

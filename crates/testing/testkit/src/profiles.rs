@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Capacity, Consume, QueueControl};
+use model::flow::{Capacity, Consume, QueueControl, Visitor};
 use model::profiles::{Profile, Profiles};
 use parking_lot::Mutex;
 
@@ -48,7 +48,7 @@ impl Consume<Profiles> for CollectedProfiles {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.queue);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(&self.queue);
     }
 }

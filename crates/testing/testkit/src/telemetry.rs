@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Capacity, Consume, QueueControl};
+use model::flow::{Capacity, Consume, QueueControl, Visitor};
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
 
@@ -48,7 +48,7 @@ impl Consume<Otlp> for CollectedTelemetry {
         }
     }
 
-    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.queue);
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        visitor.queue(&self.queue);
     }
 }

@@ -24,7 +24,7 @@ use component::{
 };
 use futures_util::future::{BoxFuture, join_all};
 use http::StatusCode;
-use model::flow::{Consume, QueueControl};
+use model::flow::{Consume, Visitor};
 use model::logs::{Lines, Logs};
 use output::Output;
 use parking_lot::Mutex;
@@ -410,8 +410,8 @@ impl<E: Engine> Consume<Logs> for Handler<E> {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.0.fanout.queues((), visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.0.fanout.walk((), visitor);
     }
 }
 

@@ -20,7 +20,7 @@ use delivery::{
     WhenFull,
 };
 use http::HeaderValue;
-use model::flow::{Consume, QueueControl, TransientBuffer};
+use model::flow::{Consume, Visitor};
 use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
@@ -243,12 +243,9 @@ impl Consume<Logs> for WriteInput {
         self.0.append_batch(lines);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        TransientBuffer { is_blocked: false, flush: &|| self.0.flush_all() }.queues(
-            self.0.outputs(),
-            (),
-            visit,
-        );
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.buffer(&|| self.0.flush_all());
+        self.0.outputs().walk((), visitor);
     }
 }
 
@@ -264,8 +261,8 @@ impl Consume<Blocks> for QueueInput {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&*self.0);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(&*self.0);
     }
 }
 

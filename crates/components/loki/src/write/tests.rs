@@ -257,7 +257,7 @@ async fn flush_seals_open_blocks_immediately() {
     let receipt = Receipt::replayable(move |is_acked| _ = sender.send(is_acked));
     send(&input, &[("app", "web")], &["last"], &receipt);
     receipt.acknowledge();
-    input.for_each_queue((), |queue| queue.flush());
+    input.flush_all(());
     assert_eq!(tokio::time::timeout(Duration::from_secs(20), outcome).await, Ok(Ok(true)));
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
-use model::flow::{Capacity, Consume, QueueControl};
+use model::flow::{Capacity, Consume, Visitor};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use parking_lot::Mutex;
@@ -48,7 +48,7 @@ impl Consume<Logs> for Sink {
         self.0.lock().extend(lines.entries.iter().map(row));
     }
 
-    fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+    fn walk(&self, (): (), _: &mut dyn Visitor) {}
 }
 
 /// Runs one batch of lines with the label `app="a"` through `stages`, then flushes them.

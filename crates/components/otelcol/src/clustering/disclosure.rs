@@ -28,8 +28,8 @@ impl Disclosure {
             return;
         }
 
-        next.for_each_queue(output, |queue| {
-            self.has_credentials.fetch_or(queue.may_forward_credentials(), Relaxed);
+        next.for_each_metadata_policy(output, |policy| {
+            self.has_credentials.fetch_or(policy.may_forward_credentials(), Relaxed);
         });
         self.tenant_keys.refresh(output, next);
     }

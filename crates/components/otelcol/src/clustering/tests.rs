@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::memory::Network;
 use cluster::{Clock, Config};
 use component::{Services, StateLimit};
-use model::flow::{Consume, QueueControl, TenantKey};
+use model::flow::{Consume, MetadataPolicy, QueueControl, TenantKey, Visitor};
 use otlp::{Origin, Part};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -48,8 +48,9 @@ impl Consume<Otlp> for Exporter {
         self.received.lock().push(telemetry);
     }
 
-    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(self);
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        visitor.queue(self);
+        visitor.metadata_policy(self);
     }
 }
 
@@ -57,17 +58,9 @@ impl QueueControl for Exporter {
     fn capacity(&self) -> Capacity {
         *self.capacity.lock()
     }
+}
 
-    fn is_durable(&self) -> bool {
-        false
-    }
-
-    fn flush(&self) {}
-
-    fn pause(&self, _: u64) {}
-
-    fn resume(&self, _: u64) {}
-
+impl MetadataPolicy for Exporter {
     fn tenant_keys(&self) -> &[TenantKey] {
         &self.tenant_keys
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use model::flow::{Capacity, Consume, QueueControl, Signal as _, TenantKey};
+use model::flow::{Capacity, Consume, MetadataPolicy, QueueControl, Signal as _, TenantKey, Visitor};
 use otlp::{Kind, Otlp, Telemetry};
 use sink::Outputs;
 
@@ -38,8 +38,8 @@ impl Consume<Otlp> for ExporterInput {
         self.consumer().consume(telemetry);
     }
 
-    fn queues(&self, kind: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.consumer().queues(kind, visit);
+    fn walk(&self, kind: Kind, visitor: &mut dyn Visitor) {
+        self.consumer().walk(kind, visitor);
     }
 }
 
@@ -55,9 +55,9 @@ impl Consume<Otlp> for LimitedInput {
         self.input.consume(telemetry);
     }
 
-    fn queues(&self, kind: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.batch_limits.receive(kind);
-        self.input.queues(kind, visit);
+    fn walk(&self, kind: Kind, visitor: &mut dyn Visitor) {
+        visitor.exporter(self.batch_limits.of(kind));
+        self.input.walk(kind, visitor);
     }
 }
 
@@ -112,18 +112,10 @@ impl Consume<Otlp> for QueueInput {
         self.queue.enqueue_all(payloads);
     }
 
-    fn queues(&self, kind: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, kind: Kind, visitor: &mut dyn Visitor) {
         if kind == self.target.kind {
-            visit(&ExporterQueueControl {
-                queue: &*self.queue,
-                within_limit: self
-                    .limit
-                    .as_ref()
-                    .map_or(Capacity::Available, |limit| limit.capacity(&self.queue.status())),
-                requires_ack: self.target.queue.requires_ack(),
-                tenant_keys: &self.tenant_keys,
-                target: &self.target,
-            });
+            visitor.queue(self);
+            visitor.metadata_policy(self);
         }
     }
 }
@@ -175,27 +167,20 @@ impl QueueInput {
     }
 }
 
-/// The queue control exposed to upstream components. It reports durability only if they must wait for an
-/// acknowledgement.
-struct ExporterQueueControl<'a> {
-    queue: &'a dyn QueueControl,
-    /// The capacity according to `queue_size`. Data beyond it is still queued, so none is dropped.
-    within_limit: Capacity,
-    requires_ack: bool,
-    tenant_keys: &'a [TenantKey],
-    target: &'a Target,
-}
-
-impl QueueControl for ExporterQueueControl<'_> {
+#[deny(clippy::missing_trait_methods)]
+impl QueueControl for QueueInput {
+    /// Includes the capacity according to `queue_size`. Data beyond it is still queued, so none is dropped.
     fn capacity(&self) -> Capacity {
+        let within_limit = self.limit.as_ref().map(|limit| limit.capacity(&self.queue.status()));
         match self.queue.capacity() {
-            Capacity::Available => self.within_limit,
+            Capacity::Available => within_limit.unwrap_or(Capacity::Available),
             other => other,
         }
     }
 
+    /// The queue is durable only if senders must wait for an acknowledgement.
     fn is_durable(&self) -> bool {
-        self.requires_ack
+        self.target.queue.requires_ack()
     }
 
     fn flush(&self) {
@@ -209,9 +194,11 @@ impl QueueControl for ExporterQueueControl<'_> {
     fn resume(&self, source: u64) {
         self.queue.resume(source);
     }
+}
 
+impl MetadataPolicy for QueueInput {
     fn tenant_keys(&self) -> &[TenantKey] {
-        self.tenant_keys
+        &self.tenant_keys
     }
 
     fn may_forward_credentials(&self) -> bool {

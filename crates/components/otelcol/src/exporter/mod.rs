@@ -163,16 +163,12 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             Some(router) => ExporterInput::Routed(router.clone()),
             None => ExporterInput::All(outputs),
         };
-        let batch_limits = Arc::new(BatchLimits::new());
+        let batch_limits = BatchLimits::new(setup);
         let input = LimitedInput { input, batch_limits: batch_limits.clone() };
 
         let transfers = Transfers::new(setup);
         let kafka_histories = Mutex::default();
         Ok((Self { router, transfers, kafka_histories, batch_limits, kind: PhantomData }, input))
-    }
-
-    fn tick(&self) {
-        self.batch_limits.tick();
     }
 
     fn set_consumers(&self, arguments: &E::Arguments, outputs_by_name: &[NamedConsumer<'_, Otlp>]) {

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use delivery::{EnqueueError, Log, Payload as _, Undelivered};
 use model::Receipt;
-use model::flow::Consume as _;
+use model::flow::{Consume as _, Downstream as _};
 use otlp::Kind;
 
 use super::Target;
@@ -139,12 +139,12 @@ fn route_and_flush(
         router.consume(payload.telemetry(kind).with_origin_and_receipt(Some(Arc::new(origin)), &receipt));
     }
     receipt.acknowledge();
-    router.queues(kind, &mut |queue| queue.flush());
+    router.flush_all(kind);
 }
 
 #[cfg(test)]
 mod tests {
-    use model::flow::{Consume, QueueControl, Signal as _};
+    use model::flow::{Consume, Signal as _, Visitor};
     use otlp::{Otlp, Telemetry};
     use parking_lot::Mutex;
 
@@ -168,7 +168,7 @@ mod tests {
             if self.is_acknowledged { Otlp::acknowledge(telemetry) } else { Otlp::discard_as_lost(telemetry) }
         }
 
-        fn queues(&self, _: Kind, _: &mut dyn FnMut(&dyn QueueControl)) {}
+        fn walk(&self, _: Kind, _: &mut dyn Visitor) {}
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! `otelcol.processor.batch`: batches telemetry by size and time.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::{BuildError, Fanout, Flush, Setup, Transform};
@@ -105,7 +106,7 @@ impl Arguments {
 pub struct Batch {
     timeout: Duration,
     size: usize,
-    limit: BatchLimit,
+    limit: Arc<BatchLimit>,
     keys: Vec<String>,
     max_pending: usize,
     pending: Mutex<Vec<PendingBatch>>,
@@ -139,8 +140,7 @@ impl Transform for Batch {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let max_items = Some(arguments.send_batch_max_size).filter(|size| *size > 0).unwrap_or(usize::MAX);
-        let limit = BatchLimit { processor: setup.id().into(), max_items };
-        limit.announce(&arguments.output.receivers());
+        let limit = BatchLimit::new(max_items, arguments.output.receivers(), setup);
 
         Ok(Self {
             timeout: arguments.timeout,
@@ -182,12 +182,6 @@ impl Transform for Batch {
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
-        // A reload or a restart can put another exporter behind this processor. After an update, the replaced
-        // instance flushes everything, and must not announce its outdated limit.
-        if flush == Flush::Due {
-            self.limit.announce(std::slice::from_ref(next));
-        }
-
         let mut pending = self.pending.lock();
         let bytes: usize = pending.iter().map(|pending_batch| pending_batch.telemetry.len()).sum();
         let is_over_limit = bytes > memory::budget().share(PENDING_DIVISOR);

@@ -166,9 +166,7 @@ impl ReceiverState {
 fn admit<R: TelemetryReceiver>(push_state: &PushState<R>, telemetry: &Telemetry) -> Result<(), Rejection> {
     expansion::check(telemetry)?;
     let kind = telemetry.kind();
-    let count = |_: &Rejection| {
-        push_state.downstream().for_each_queue(kind, |queue| queue.count_rejected(telemetry.items()))
-    };
+    let count = |_: &Rejection| push_state.downstream().count_rejected(kind, telemetry.items());
     push_state.check_capacity(kind).inspect_err(count)
 }
 

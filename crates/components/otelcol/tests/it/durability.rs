@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use component::{BridgeComponent, TransformComponent};
-use model::flow::{Capacity, Consume, QueueControl, Signal};
+use model::flow::{Capacity, Consume, Signal, Visitor};
 use otelcol_components::Consumer;
 use otelcol_components::exporter::{ExportWriter, loki::Loki, otlphttp::Http, prometheus::Prometheus};
 use otelcol_components::processor::{batch::Batch, tail_sampling::TailSampling};
@@ -242,8 +242,8 @@ impl<S: Signal> Consume<S> for Destination {
         if self.acknowledges { S::acknowledge(data) } else { S::discard_as_lost(data) }
     }
 
-    fn queues(&self, _: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&MockQueue::durable());
+    fn walk(&self, _: S::Kind, visitor: &mut dyn Visitor) {
+        visitor.queue(&MockQueue::durable());
     }
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use component::{Component, InstanceControl, RunError, Services, Setup, Stop};
 use http::Request;
 use http_body_util::{BodyExt as _, Full};
-use model::flow::{Capacity, Consume, QueueControl, Signal as _};
+use model::flow::{Capacity, Consume, QueueControl, Signal as _, Visitor};
 use net::Http2Use;
 use otelcol_components::Consumer;
 use otlp::{Kind, Otlp, RequestWriter, ScopeGroupWriter, Telemetry};
@@ -126,8 +126,8 @@ impl Consume<Otlp> for MockQueue {
         }
     }
 
-    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(self);
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        visitor.queue(self);
     }
 }
 
@@ -140,12 +140,6 @@ impl QueueControl for MockQueue {
     fn is_durable(&self) -> bool {
         self.0.lock().is_durable
     }
-
-    fn flush(&self) {}
-
-    fn pause(&self, _: u64) {}
-
-    fn resume(&self, _: u64) {}
 }
 
 /// A length-delimited protobuf field.

@@ -104,8 +104,8 @@ impl Fetcher {
 pub(crate) fn limits_behind(sink: &dyn Consume<Samples>) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
 
-    sink.for_each_queue((), |queue| {
-        let Some(id) = queue.source_state().map(|state| state.name()) else { return };
+    sink.for_each_state((), |state| {
+        let id = state.name();
 
         // The ID of a component in a module starts with that of the module.
         let is_limit = id.rsplit('/').next().is_some_and(|local_id| local_id.starts_with(Limit::NAME));

@@ -346,7 +346,7 @@ impl Aggregate {
             }
         }
         self.partitions.discard_all();
-        self.shared.for_each_queue(|queue| queue.flush());
+        self.shared.flush_outputs();
 
         if let Some(watch) = self.majority_watch.take() {
             watch.close().await;

@@ -128,7 +128,7 @@ impl Partitions {
                 Aggregator::attach(&mut state, &downstream.unwrap_or_default(), MAX_STATE_BYTES);
                 handover.with_state(state.into());
             }
-            self.shared.for_each_queue(|queue| queue.flush());
+            self.shared.flush_outputs();
         } else {
             let markers = self.shared.aggregator.lock().discard(index);
             // In the other cases, another node may continue the series.
@@ -167,7 +167,7 @@ impl Partitions {
             self.shared.forward(batches);
 
             // `rate()` at the current time drops if a result is late by a tenth of its interval.
-            self.shared.for_each_queue(|queue| queue.flush());
+            self.shared.flush_outputs();
         }
     }
 

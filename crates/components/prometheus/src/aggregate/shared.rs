@@ -8,8 +8,8 @@ use aggregate::{Aggregator, KeySharing, PeerProcess};
 use arc_swap::ArcSwap;
 use cluster::{Clock, Cluster, Peer, State, domain_without_rank};
 use component::Fanout;
-use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
-use model::source_state::{SourceId, SourceState, visit_with_state};
+use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
+use model::source_state::{SourceId, SourceState};
 use model::{Batch, Slot};
 use parking_lot::Mutex;
 use scrape::TargetRegistry;
@@ -51,9 +51,8 @@ impl Shared {
         }
     }
 
-    pub(super) fn for_each_queue(&self, action: impl FnMut(&dyn QueueControl)) {
-        let next: Arc<Fanout> = self.next.load_full();
-        next.for_each_queue((), action);
+    pub(super) fn flush_outputs(&self) {
+        self.next.load().flush_all(());
     }
 
     /// Passes the members of the cluster, and those that it has lost, to the aggregator.
@@ -150,9 +149,9 @@ impl Consume<Samples> for Input {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        let next: Arc<Fanout> = self.0.next.load_full();
-        visit_with_state(&*self.0, &*next, visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.0.next.load().walk((), visitor);
+        visitor.state(&*self.0);
     }
 
     fn copy_cost(&self) -> CopyCost {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use component::{BuildError, Component, Context, Event, Inbox, MetricsReceiver, RunError, Setup};
 use go_compat::float::Decimal;
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, Samples, Visitor};
 use model::labels::METRIC_NAME;
 use model::{Batch, MetricType};
 use syntax::Block;
@@ -110,8 +110,8 @@ impl Consume<Samples> for EchoInput {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&self.0);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(&self.0);
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use component::{BuildError, IdleEviction, Setup, StateCharge, StateLimit};
 use memory::Budget;
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, Samples, Visitor};
 use model::stale::is_stale;
 use model::{Batch, Exemplar, SeriesRef};
 use parking_lot::Mutex;
@@ -242,5 +242,5 @@ impl Consume<Samples> for Input {
         self.0.insert(&batch);
     }
 
-    fn queues(&self, (): (), _visit: &mut dyn FnMut(&dyn QueueControl)) {}
+    fn walk(&self, (): (), _visitor: &mut dyn Visitor) {}
 }

@@ -32,8 +32,8 @@ use component::{
     TapEvent,
 };
 use model::Batch;
-use model::flow::{Consume, CopyCost, QueueControl, Samples};
-use model::source_state::{SourceId, visit_with_state};
+use model::flow::{Consume, CopyCost, Samples, Visitor};
+use model::source_state::SourceId;
 use tokio::time::Instant;
 
 use accounts::{OVERFLOW, Summary};
@@ -302,9 +302,10 @@ impl Consume<Samples> for Input {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         let stage = self.0.load();
-        visit_with_state(&*stage.limiter, &stage.next, visit);
+        stage.next.walk((), visitor);
+        visitor.state(&*stage.limiter);
     }
 
     fn copy_cost(&self) -> CopyCost {

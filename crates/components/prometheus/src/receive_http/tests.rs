@@ -330,7 +330,7 @@ async fn receiver_panic_returns_503_and_retry_is_forwarded() {
             panic!("intentional panic");
         }
 
-        fn queues(&self, (): (), _: &mut dyn FnMut(&dyn model::flow::QueueControl)) {}
+        fn walk(&self, (): (), _: &mut dyn model::flow::Visitor) {}
     }
     let mut harness = Harness::new(1, "");
     let downstream = Setup::detached("downstream", Path::new("/nowhere"), Services::default());

@@ -18,7 +18,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use component::{BuildError, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
 use model::Batch;
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, Samples, Visitor};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
     BufferConfig, Config, Content, DeadLetters, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig,
@@ -350,8 +350,8 @@ impl Consume<Samples> for RemoteWriteInput {
         self.outputs.consume(batch);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.outputs.queues((), visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.outputs.walk((), visitor);
     }
 }
 

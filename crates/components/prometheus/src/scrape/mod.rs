@@ -26,7 +26,7 @@ use component::{
 };
 use futures_util::future::join_all;
 use model::Batch;
-use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
+use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
 use scrape::{JobOverview, Metrics, StopReason};
 use tokio::task::JoinSet;
 
@@ -264,7 +264,7 @@ impl Scrape {
             }
         }
         self.stopping_replicas.join_all().await;
-        self.sink.for_each_queue((), |queue| queue.flush());
+        self.sink.flush_all(());
     }
 }
 
@@ -322,8 +322,8 @@ impl Consume<Samples> for Sink {
         self.0.load().consume(batch);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.0.load().queues((), visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.0.load().walk((), visitor);
     }
 
     fn copy_cost(&self) -> CopyCost {

@@ -212,7 +212,7 @@ pub(super) fn hand_over(
     let releasing = engine.release(source.key, cluster::ownership::MAX_STATE_BYTES);
     async move {
         let released = releasing.await;
-        sink.for_each_queue((), |queue| queue.flush());
+        sink.flush_all(());
         if released.is_interrupted {
             handover.repeat_last_slot();
         }

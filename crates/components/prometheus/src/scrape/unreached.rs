@@ -10,8 +10,8 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::ownership::StartReason;
 use key_map::PackedMap;
-use model::flow::{Consume, CopyCost, Downstream as _, QueueControl, Samples};
-use model::source_state::{SourceId, SourceState, visit_with_state};
+use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
+use model::source_state::{SourceId, SourceState};
 use model::stale::is_stale;
 use model::{Batch, SlotPart};
 use parking_lot::Mutex;
@@ -300,8 +300,9 @@ impl Consume<Samples> for UnreachedTargets {
         self.sink.consume(batch);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit_with_state(self, &*self.sink, visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.sink.walk((), visitor);
+        visitor.state(self);
     }
 
     fn copy_cost(&self) -> CopyCost {
@@ -311,7 +312,7 @@ impl Consume<Samples> for UnreachedTargets {
 
 #[cfg(test)]
 mod tests {
-    use model::flow::Capacity;
+    use model::flow::{Capacity, QueueControl};
     use model::stale::STALE_NAN;
     use model::{LayoutBuilder, Slot};
 
@@ -326,8 +327,8 @@ mod tests {
             self.0.lock().push("batch");
         }
 
-        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-            visit(self);
+        fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+            visitor.queue(self);
         }
     }
 
@@ -339,8 +340,6 @@ mod tests {
         fn is_durable(&self) -> bool {
             true
         }
-
-        fn flush(&self) {}
 
         fn pause(&self, _: u64) {
             self.0.lock().push("pause");

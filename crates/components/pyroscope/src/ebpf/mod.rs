@@ -130,7 +130,7 @@ impl Component for Ebpf {
             }
             self.report_health(&profiler, context.setup());
         }
-        self.next.for_each_queue((), |queue| queue.flush());
+        self.next.flush_all(());
         Ok(())
     }
 }

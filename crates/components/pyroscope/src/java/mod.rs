@@ -124,7 +124,7 @@ impl Component for Java {
         let tasks: Vec<JoinHandle<()>> =
             std::mem::take(&mut self.workers).into_values().map(|worker| worker.task).collect();
         drop(timeout(STOP_TIMEOUT, join_all(tasks)).await);
-        self.next.for_each_queue((), |queue| queue.flush());
+        self.next.flush_all(());
         Ok(())
     }
 }

@@ -112,7 +112,7 @@ impl Component for Scrape {
             self.hand_over_targets().await;
         }
         self.running.clear();
-        self.shared.next.load().for_each_queue((), |queue| queue.flush());
+        self.shared.next.load().flush_all(());
         Ok(())
     }
 }

@@ -17,7 +17,7 @@ use delivery::{
     BufferConfig, Config, DEFAULT_MEMORY_BYTES, OpenedDelivery, Payload as _, QueueConfig, RetryLimit,
     WhenFull,
 };
-use model::flow::{Consume, QueueControl};
+use model::flow::{Consume, Visitor};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
@@ -203,8 +203,8 @@ impl Consume<Profiles> for WriteInput {
         self.outputs.consume(Profile { labels: labels.build(), ..profile });
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.outputs.queues((), visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.outputs.walk((), visitor);
     }
 }
 
@@ -220,8 +220,8 @@ impl Consume<Profiles> for QueueInput {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&*self.0);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(&*self.0);
     }
 }
 

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use hashbrown::HashSet;
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, Samples, Visitor};
 use model::{Batch, Chunk, Layout, RowFinder, duplicates};
 
 use super::WriteRules;
@@ -21,8 +21,8 @@ impl Consume<Samples> for Deduplicator {
         self.next.consume(self.rules.deduplicate(batch));
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.next.queues((), visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.next.walk((), visitor);
     }
 }
 

@@ -66,7 +66,7 @@ async fn flush_sends_queued_data_immediately() {
     let started = Instant::now();
     let (delivery, _) = start(config(|_| {}), &receiver);
     delivery.consumer().consume(target.batch(0));
-    delivery.consumer().for_each_queue((), |queue| queue.flush());
+    delivery.consumer().flush_all(());
     assert_eq!(receiver.wait_for_requests(1).await[0].at, started);
     assert!(delivery.shutdown(SECOND).await.lost == 0);
 }

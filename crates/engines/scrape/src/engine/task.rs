@@ -360,9 +360,9 @@ impl ScrapeTask {
 fn is_aggregated(shared: &Shared) -> bool {
     let mut is_found = false;
 
-    shared.deps.sink.for_each_queue((), |queue| {
+    shared.deps.sink.for_each_state((), |state| {
         // The ID of a component in a module starts with that of the module.
-        let local_id = queue.source_state().and_then(|state| state.name().rsplit('/').next());
+        let local_id = state.name().rsplit('/').next();
         is_found |= local_id.is_some_and(|id| id.starts_with("prometheus.aggregate."));
     });
     is_found

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
-use model::flow::{Consume, QueueControl};
+use model::flow::{Consume, Visitor};
 use model::logs::{Lines, Logs};
 use model::{Labels, PauseGuard, Receipt};
 use tail::{Options, TailedFiles, Target};
@@ -29,7 +29,7 @@ impl Consume<Logs> for Stage {
         self.sink.acknowledge();
     }
 
-    fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+    fn walk(&self, (): (), _: &mut dyn Visitor) {}
 }
 
 /// Starts to follow `job.log` and `web.log` at their saved positions.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant, SystemTime};
 
-use model::flow::{Capacity, Consume, QueueControl};
+use model::flow::{Capacity, Consume, QueueControl, Visitor};
 use model::logs::{Lines, Logs};
 use model::{Labels, Receipt};
 use tail::{Observer, Options, TailedFiles, Target, TextProblem};
@@ -33,8 +33,8 @@ impl Consume<Logs> for MockSink {
         state.receipts.push(lines.receipt.clone());
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(self);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.queue(self);
     }
 }
 
@@ -46,12 +46,6 @@ impl QueueControl for MockSink {
     fn is_durable(&self) -> bool {
         true
     }
-
-    fn flush(&self) {}
-
-    fn pause(&self, _: u64) {}
-
-    fn resume(&self, _: u64) {}
 }
 
 impl MockSink {

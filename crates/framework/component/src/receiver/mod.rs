@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
 use attribution::Account;
-use model::flow::{Capacity, Consume, CopyCost, QueueControl, Samples, Signal};
+use model::flow::{Capacity, Consume, CopyCost, Samples, Signal, Visitor};
 use parking_lot::Mutex;
 use syntax::{Capsule, FromValue, ToValue, Value, ValueError};
 
@@ -208,58 +208,26 @@ impl<S: Signal> Consume<S> for Receiver<S> {
         self.deliver(data);
     }
 
-    fn queues(&self, kind: S::Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, kind: S::Kind, visitor: &mut dyn Visitor) {
         if !self.accepts(kind) {
             return;
         }
         let consumer = self.slot.consumer.load();
         match (&*consumer, self.slot.closed_since()) {
-            (Some(consumer), None) if self.slot.call(|| consumer.queues(kind, visit)) => return,
-            (Some(consumer), Some(since)) => {
-                let closed =
-                    &mut |queue: &dyn QueueControl| visit(&ClosedQueue { since, queue: Some(queue) });
-                self.slot.call(|| consumer.queues(kind, closed));
+            (Some(consumer), None) if self.slot.call(|| consumer.walk(kind, visitor)) => return,
+            (Some(consumer), Some(_)) if visitor.passes_closed_receivers() => {
+                self.slot.call(|| consumer.walk(kind, visitor));
             }
             _ => {}
         }
-        // Also if the consumer has no queue: without one, the closed slot would appear to have capacity.
-        visit(&ClosedQueue { since: self.slot.closed_since().unwrap_or_else(Instant::now), queue: None });
+
+        let is_abandoned =
+            self.slot.closed_since().is_some_and(|since| since.elapsed() >= REPLACEMENT_GRACE_PERIOD);
+        visitor.gate(if is_abandoned { &Capacity::NotRunning } else { &Capacity::Blocked });
     }
 
     fn copy_cost(&self) -> CopyCost {
         self.slot.consumer.load().as_ref().map(|consumer| consumer.copy_cost()).unwrap_or_default()
-    }
-}
-
-/// A queue behind a closed slot. It has no capacity but still reports the state of its data.
-struct ClosedQueue<'a> {
-    since: Instant,
-    queue: Option<&'a dyn QueueControl>,
-}
-
-impl QueueControl for ClosedQueue<'_> {
-    fn capacity(&self) -> Capacity {
-        if self.since.elapsed() < REPLACEMENT_GRACE_PERIOD { Capacity::Blocked } else { Capacity::NotRunning }
-    }
-
-    fn is_durable(&self) -> bool {
-        self.queue.is_some_and(QueueControl::is_durable)
-    }
-
-    fn flush(&self) {
-        self.queue.inspect(|queue| queue.flush());
-    }
-
-    fn pause(&self, source: u64) {
-        self.queue.inspect(|queue| queue.pause(source));
-    }
-
-    fn resume(&self, source: u64) {
-        self.queue.inspect(|queue| queue.resume(source));
-    }
-
-    fn source_state(&self) -> Option<&dyn model::source_state::SourceState> {
-        self.queue?.source_state()
     }
 }
 
@@ -362,6 +330,7 @@ mod tests {
     #[test]
     fn long_closed_receiver_stops_blocking_sources() {
         let receiver = MetricsReceiver::new("prometheus.remote_write.a");
+        receiver.fill(MockQueue::default());
         receiver.slot.state.lock().closed_at = Instant::now().checked_sub(REPLACEMENT_GRACE_PERIOD);
         assert_eq!(receiver.capacity(()), Capacity::NotRunning);
     }
@@ -392,7 +361,7 @@ mod tests {
             panic!("intentional test panic");
         }
 
-        fn queues(&self, _: S::Kind, _: &mut dyn FnMut(&dyn QueueControl)) {}
+        fn walk(&self, _: S::Kind, _: &mut dyn Visitor) {}
     }
 
     #[test]

@@ -203,6 +203,9 @@ impl Engine {
             warnings.extend(self.evaluate_again(graph).await?);
             warnings.extend(self.confirm(deadline).await);
         }
+        self.notify_wired();
+        // A busy component may apply its arguments after the deadline.
+        self.is_rewired |= Instant::now() >= deadline;
         warnings.sort_by_position();
         if warnings.has_errors() {
             return Err(LoadError::Degraded(findings(warnings)));
@@ -324,8 +327,10 @@ impl Engine {
         }
         let deadline = Instant::now() + self.removal_deadline;
         let stopping = nodes.clone();
+        let wiring = self.evaluator.wiring.clone();
         let drain = self.data.spawn(async move {
             let unfinished = drain(stopping, Stop::Removed, deadline, async { drop(gate.await) }).await;
+            wiring.mark_changed();
             if !unfinished.is_empty() {
                 tracing::error!(
                     components = unfinished.join(", "),

@@ -9,6 +9,7 @@ mod imports;
 mod load;
 mod planning;
 mod propagation;
+mod wiring;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -72,6 +73,8 @@ pub(crate) struct Engine {
     replan_error: Option<String>,
     imports: ImportMonitor,
     propagation: Propagation,
+    /// Whether the paths between components may have changed since the components were notified.
+    is_rewired: bool,
     /// Components that reloads removed and that may still be finishing.
     removed: Vec<RemovedComponents>,
     removal_deadline: Duration,
@@ -107,6 +110,7 @@ impl Engine {
             replan_error: None,
             imports,
             propagation: Propagation::default(),
+            is_rewired: false,
             removed: Vec::new(),
             removal_deadline,
             removed_items: RemovedItems::default(),
@@ -117,6 +121,7 @@ impl Engine {
     /// Runs until it is shut down or the last handle is gone.
     pub async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
         let (changes, restarts) = (self.evaluator.changes.clone(), self.evaluator.restarts.clone());
+        let wiring = self.evaluator.wiring.clone();
         loop {
             if !self.needs_replan.is_empty() {
                 self.replan().await;
@@ -124,6 +129,7 @@ impl Engine {
             self.dispatch();
 
             let next_sweep = self.next_sweep;
+            let must_notify = self.is_rewired && self.propagation.is_idle();
             tokio::select! {
                 biased;
                 // A reply is dropped if the caller has stopped waiting.
@@ -143,6 +149,11 @@ impl Engine {
                 () = sleep_until(next_sweep.unwrap_or_else(Instant::now)), if next_sweep.is_some() => self.sweep_removed_items().await,
                 () = changes.arrived() => self.take_changes(),
                 Some(evaluation) = self.propagation.next() => drop(self.finish(evaluation)),
+                () = wiring.changed() => self.is_rewired = true,
+                () = wiring::outputs_applied(self.graph.clone()), if must_notify => {
+                    self.is_rewired = false;
+                    self.notify_wired();
+                }
                 id = restarts.next() => self.restart(&id),
                 () = self.imports.changed() => self.replan().await,
             }
@@ -183,6 +194,8 @@ impl Engine {
         let until = Instant::now() + deadline;
         // Evaluations that do not finish in time are abandoned.
         let _ = timeout(EVALUATION_TIMEOUT.min(deadline / 5), self.wait_for_evaluations()).await;
+        // An exporter that was just built waits for this before it sends its backlog.
+        self.notify_wired();
         let nodes = self.graph.nodes().to_vec();
         let drain_all = drain(nodes, Stop::Exit, until, std::future::ready(()));
         let (unfinished, ()) =

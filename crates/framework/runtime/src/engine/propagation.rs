@@ -115,6 +115,10 @@ impl Engine {
             .and_then(|position| self.graph.nodes().get(position))
             .cloned();
         let (node, outcome) = (node?, outcome?);
+        if !matches!(outcome, EvaluationOutcome::Done | EvaluationOutcome::Awaiting) {
+            self.is_rewired |= node.live.control().is_some_and(|control| control.has_receiver());
+        }
+
         let mut findings = Diagnostics::new();
         match outcome {
             EvaluationOutcome::Done | EvaluationOutcome::Awaiting => {}

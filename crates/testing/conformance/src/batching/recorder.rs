@@ -4,7 +4,7 @@ use std::sync::{Arc, LazyLock};
 
 use component::{BuildError, Component, Context, Event, RunError, Setup};
 use model::Batch;
-use model::flow::{Capacity, Consume, QueueControl, Samples, Signal, TenantKey};
+use model::flow::{Consume, MetadataPolicy, Samples, Signal, TenantKey, Visitor};
 use model::logs::{Lines, Logs};
 use model::profiles::{Profile, Profiles};
 use otlp::{Kind, Otlp, Telemetry};
@@ -53,27 +53,17 @@ fn mask_current_time(text: &str) -> String {
     runs.map(mask).collect()
 }
 
-/// The queue of an exporter that forwards the tenant header.
-struct TenantQueue;
+/// The policy of an exporter that forwards the tenant header.
+struct TenantPolicy;
 
-impl QueueControl for TenantQueue {
-    fn capacity(&self) -> Capacity {
-        Capacity::Available
-    }
-
-    fn is_durable(&self) -> bool {
-        false
-    }
-
-    fn flush(&self) {}
-
-    fn pause(&self, _: u64) {}
-
-    fn resume(&self, _: u64) {}
-
+impl MetadataPolicy for TenantPolicy {
     fn tenant_keys(&self) -> &[TenantKey] {
         static KEYS: LazyLock<[TenantKey; 1]> = LazyLock::new(|| [TenantKey::Header(TENANT_HEADER.into())]);
         &*KEYS
+    }
+
+    fn may_forward_credentials(&self) -> bool {
+        false
     }
 }
 
@@ -91,8 +81,8 @@ impl Consume<Otlp> for Recording {
         }
     }
 
-    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&TenantQueue);
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        visitor.metadata_policy(&TenantPolicy);
     }
 }
 
@@ -101,8 +91,8 @@ impl Consume<Logs> for Recording {
         self.record_all::<Logs>(&lines);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&TenantQueue);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.metadata_policy(&TenantPolicy);
     }
 }
 
@@ -111,8 +101,8 @@ impl Consume<Samples> for Recording {
         self.record_all::<Samples>(&batch);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&TenantQueue);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.metadata_policy(&TenantPolicy);
     }
 }
 
@@ -121,8 +111,8 @@ impl Consume<Profiles> for Recording {
         self.record_all::<Profiles>(&profile);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&TenantQueue);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        visitor.metadata_policy(&TenantPolicy);
     }
 }
 

@@ -276,7 +276,7 @@ pub(super) fn send_to_receiver<S: Signal>(
 
     send(&receiver);
     if flush == Flush::Now {
-        receiver.for_each_queue(kind, |queue| queue.flush());
+        receiver.flush_all(kind);
     }
     Ok(())
 }

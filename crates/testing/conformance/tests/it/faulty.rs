@@ -5,7 +5,7 @@ use component::{
     Services, Setup,
 };
 use model::Batch;
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, Samples, Visitor};
 use prometheus::IntCounter;
 use syntax::{Block, Secret};
 
@@ -70,9 +70,9 @@ impl Consume<Samples> for FaultyInput {
         self.0.consume(batch);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         if self.1 {
-            self.0.queues((), visit);
+            self.0.walk((), visitor);
         }
     }
 }

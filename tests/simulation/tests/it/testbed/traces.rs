@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use component::{BuildError, Component, Context, Fanout, NoExports, RunError, Setup};
-use model::flow::{Capacity, Consume, NoQueue, QueueControl};
+use model::flow::{Capacity, Consume, Visitor};
 use otelcol_components::{Exports, Output};
 use otlp::span::Span;
 use otlp::{Kind, Otlp, RequestWriter, Telemetry};
@@ -249,8 +249,8 @@ impl Consume<Otlp> for Exporter {
         }
     }
 
-    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit(&NoQueue(Capacity::Available));
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        visitor.gate(&Capacity::Available);
     }
 }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use component::{Component as _, Services};
 use http::request::Builder;
 use http_body_util::Full;
-use model::flow::{Capacity, Consume, NoQueue, QueueControl, Signal as _};
+use model::flow::{Capacity, Consume, Signal as _, Visitor};
 use model::logs::Lines;
 use push_source::PushComponent;
 use syntax::{Scope, ToValue as _};
@@ -143,8 +143,8 @@ async fn lines_that_a_closing_receiver_loses_are_not_acknowledged() {
             Logs::discard_as_lost(lines);
         }
 
-        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-            visit(&NoQueue(Capacity::Available));
+        fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+            visitor.gate(&Capacity::Available);
         }
     }
 

@@ -341,7 +341,7 @@ impl Tailer {
     /// Waits until the forwarded lines are durable, so that they are not read again.
     async fn stop(mut self) {
         let deadline = Instant::now() + ACK_TIMEOUT;
-        self.outputs.for_each_queue((), |queue| queue.flush());
+        self.outputs.flush_all(());
         while !self.files.save_acknowledged() && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -100,7 +100,7 @@ pub(super) async fn drain(state: Arc<PushState<GcpLog>>) {
         return;
     }
 
-    state.downstream().for_each_queue((), |queue| queue.flush());
+    state.downstream().flush_all(());
     if tokio::time::timeout(DRAIN_TIMEOUT, state.push.deliveries.write()).await.is_err() {
         tracing::warn!(
             component_id = &*state.id,
@@ -269,11 +269,7 @@ impl<'a> Subscriber<'a> {
         receipt.acknowledge();
         // The worker is idle until the delivery, so a writer must not wait for more lines. Flushing a stage
         // would split the incomplete records of all its sources.
-        downstream.for_each_queue((), |queue| {
-            if !queue.is_transient_buffer() {
-                queue.flush();
-            }
-        });
+        downstream.for_each_queue((), |queue| queue.flush());
         let pulled = self.state.push.pulled.with_label_values(&[self.config.project_id.as_str()]);
         pulled.inc_by(batch.lines.len() as u64);
         true

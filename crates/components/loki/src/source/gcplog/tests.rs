@@ -8,7 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use component::{Component as _, Services};
 use http_body_util::Full;
-use model::flow::{Capacity, Consume, NoQueue, QueueControl, TransientBuffer};
+use model::flow::{Capacity, Consume, Visitor};
 use model::logs::Lines;
 use model::{LabelsBuilder, Receipt};
 use push_source::PushComponent;
@@ -82,10 +82,10 @@ impl Consume<Logs> for HeldReceipts {
         self.0.lock().push(lines.receipt.clone());
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         let flush = || self.0.lock().drain(..).for_each(Receipt::acknowledge);
-        visit(&TransientBuffer { is_blocked: false, flush: &flush });
-        visit(&NoQueue(Capacity::Available));
+        visitor.buffer(&flush);
+        visitor.gate(&Capacity::Available);
     }
 }
 

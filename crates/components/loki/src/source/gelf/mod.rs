@@ -131,7 +131,7 @@ impl Component for Gelf {
                 received = self.socket.next() => self.process(received.into_iter().map(|(_, datagram)| datagram)),
             }
         }
-        self.outputs.for_each_queue((), |queue| queue.flush());
+        self.outputs.flush_all(());
         Ok(())
     }
 }
@@ -348,7 +348,7 @@ mod tests {
     use std::path::Path;
 
     use component::{HealthState, Services};
-    use model::flow::{Consume, QueueControl};
+    use model::flow::{Consume, Visitor};
     use model::logs::Lines;
     use syntax::{Scope, ToValue as _};
     use testkit::CollectedLines;
@@ -431,7 +431,7 @@ mod tests {
                 self.0.send(lines.entries.len()).unwrap();
             }
 
-            fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+            fn walk(&self, (): (), _: &mut dyn Visitor) {}
         }
 
         let (sender, sizes) = std::sync::mpsc::channel();

@@ -185,7 +185,7 @@ impl Handler for Forwarder {
     }
 
     fn flush(&self) {
-        self.outputs.for_each_queue((), |queue| queue.flush());
+        self.outputs.flush_all(());
     }
 }
 

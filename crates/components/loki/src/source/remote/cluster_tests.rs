@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::memory::Network;
 use cluster::{Clock, Cluster, Config};
 use component::{InstanceControl, RunError, Services, Stop};
-use model::flow::{Capacity, Consume, QueueControl, TransientBuffer};
+use model::flow::{Capacity, Consume, Visitor};
 use parking_lot::Mutex;
 use syntax::{Scope, ToValue as _};
 use tempfile::TempDir;
@@ -120,14 +120,14 @@ impl Consume<Logs> for Pipeline {
         }
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         if let Some(held) = &self.held {
             let flush = || held.lock().drain().for_each(|(_, receipt)| receipt.acknowledge());
-            visit(&TransientBuffer { is_blocked: false, flush: &flush });
+            visitor.buffer(&flush);
         }
 
         let capacity = if *self.is_blocked.lock() { Capacity::Full } else { Capacity::Available };
-        visit(&model::flow::NoQueue(capacity));
+        visitor.gate(&capacity);
     }
 }
 

@@ -223,7 +223,7 @@ mod tests {
     use arc_swap::ArcSwap;
     use component::{Fanout, Services, Setup};
     use model::Receipt;
-    use model::flow::{Consume, NoQueue, QueueControl};
+    use model::flow::{Consume, Visitor};
     use model::logs::{Lines, Logs};
     use prometheus::IntCounter;
     use tokio::sync::mpsc;
@@ -271,8 +271,8 @@ mod tests {
             }
         }
 
-        fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-            visit(&NoQueue(*self.1.lock()));
+        fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+            visitor.gate(&*self.1.lock());
         }
     }
 

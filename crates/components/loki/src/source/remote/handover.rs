@@ -38,7 +38,7 @@ pub(super) async fn hand_over(
 
     wait_for_acks(&ledger, started + FLUSH_DELAY).await;
     if !ledger.is_acknowledged() {
-        shared.outputs().for_each_queue((), |queue| queue.flush());
+        shared.outputs().flush_all(());
         wait_for_acks(&ledger, started + HANDOVER_ACK_TIMEOUT).await;
     }
 

@@ -438,7 +438,7 @@ impl<R: Remote> RemoteSource<R> {
         for task in tasks {
             let _ = task.await; // it was aborted
         }
-        self.shared.outputs().for_each_queue((), |queue| queue.flush());
+        self.shared.outputs().flush_all(());
         let deadline = Instant::now() + ACK_TIMEOUT;
         for running in self.running.values().chain(self.draining.values()) {
             wait_for_acks(&running.ledger, deadline).await;

@@ -133,7 +133,7 @@ impl Component for Syslog {
         for listeners in self.listeners {
             listeners.stop().await;
         }
-        self.processor.outputs.load().for_each_queue((), |queue| queue.flush());
+        self.processor.outputs.load().flush_all(());
         Ok(())
     }
 }

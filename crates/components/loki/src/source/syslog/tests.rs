@@ -159,7 +159,7 @@ async fn datagrams_above_a_rate_limit_are_delayed_not_dropped() {
         fixture.metric(&format!("loki_source_syslog_entries_total {sent}")).await;
     }
     assert_eq!(fixture.lines.len(), 2);
-    fixture.syslog.processor.outputs.load().for_each_queue((), |queue| queue.flush());
+    fixture.syslog.processor.outputs.load().flush_all(());
     assert_eq!(fixture.lines.len(), 10, "a stopping source flushes the delayed lines");
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use model::Rejection;
-use model::flow::{Capacity, Consume, NoQueue, QueueControl, Signal as _};
+use model::flow::{Capacity, Consume, QueueControl, Signal as _, Visitor};
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -50,9 +50,15 @@ impl Consume<Otlp> for Input {
         buffer.has_data.notify_one();
     }
 
-    fn queues(&self, _: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
-        let is_full = self.0.bytes.load(Ordering::Relaxed) >= self.0.backpressure_bytes;
-        visit(&NoQueue(if is_full { Capacity::Full } else { Capacity::Available }));
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        visitor.queue(&*self.0);
+    }
+}
+
+impl QueueControl for Buffer {
+    fn capacity(&self) -> Capacity {
+        let is_full = self.bytes.load(Ordering::Relaxed) >= self.backpressure_bytes;
+        if is_full { Capacity::Full } else { Capacity::Available }
     }
 }
 

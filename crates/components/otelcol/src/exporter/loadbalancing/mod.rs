@@ -340,6 +340,7 @@ impl LoadBalancing {
         instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
         self.receiver.fill(input.ok_or_else(|| RunError::new("the inner exporter has no `input` export"))?);
+        setup.report_refill();
         self.running =
             Some(RunningExporter { control: instance.control, task: attribution::spawn(instance.run) });
         Ok(())

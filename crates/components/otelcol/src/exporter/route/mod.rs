@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use model::flow::{Capacity, Consume, NoQueue, QueueControl, Signal as _};
+use model::flow::{Capacity, Consume, Signal as _, Visitor};
 use otlp::{Kind, Otlp, Telemetry};
 
 pub(super) use key::digest;
@@ -53,13 +53,6 @@ impl Router {
     pub fn contains(&self, address: &str) -> bool {
         self.0.load().inputs.keys().any(|(other, _)| **other == *address)
     }
-
-    /// Returns whether there is at least one backend and every backend's queue has capacity.
-    pub fn all_have_capacity(&self, kind: Kind) -> bool {
-        let mut has_capacity = true;
-        self.queues(kind, &mut |queue| has_capacity &= queue.capacity() == Capacity::Available);
-        has_capacity
-    }
 }
 
 /// Splits telemetry by backend.
@@ -97,13 +90,13 @@ impl Consume<Otlp> for Router {
         }
     }
 
-    fn queues(&self, kind: Kind, visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, kind: Kind, visitor: &mut dyn Visitor) {
         let state = self.0.load();
         if state.ring.is_empty() {
-            visit(&NoQueue(Capacity::Blocked));
+            visitor.gate(&Capacity::Blocked);
         }
         let inputs = state.inputs.iter().filter(|((_, other), _)| *other == kind);
-        inputs.for_each(|(_, input)| input.queues(kind, visit));
+        inputs.for_each(|(_, input)| input.walk(kind, visitor));
     }
 }
 

@@ -4,6 +4,8 @@
 use serde_json::{Value, json};
 use testkit::CollectedTelemetry;
 
+use model::flow::Downstream as _;
+
 use super::*;
 
 const ITEMS: u64 = 60;

@@ -62,9 +62,7 @@ impl<T: Transform<Signal = otlp::Otlp, Exports = Exports>> Node<T> {
     fn with_state<R>(&self, action: impl Fn(&dyn SourceState) -> R) -> R {
         let mut result = None;
         let next = Fanout::new(vec![self.input.clone()], &self.setup).unwrap();
-        next.for_each_queue(Kind::Metrics, |queue| {
-            result = queue.source_state().map(&action).or(result.take())
-        });
+        next.for_each_state(Kind::Metrics, |state| result = Some(action(state)));
 
         result.unwrap()
     }

@@ -15,7 +15,7 @@ use component::{BuildError, Receiver, Setup};
 use futures_util::future::BoxFuture;
 use hashbrown::HashMap;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
-use model::flow::{Capacity, Consume as _, QueueControl};
+use model::flow::{Capacity, Consume as _, Downstream as _};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
 use net::BodyEncoding;
@@ -323,12 +323,15 @@ impl Signals {
 /// Checks the combined capacity of the log queues, the trace queues, or both.
 fn check_capacity(state: &PushState<Faro>, output: &Output, signals: Signals) -> Result<(), Rejection> {
     let mut capacities = Vec::new();
-    let mut collect_capacity = |queue: &dyn QueueControl| capacities.push(queue.capacity());
+    let mut collect_capacity = |capacity| capacities.push(capacity);
     if signals.has_lines {
-        state.downstream().queues((), &mut collect_capacity);
+        state.downstream().for_each_capacity((), &mut collect_capacity);
     }
     if signals.has_spans {
-        output.traces.iter().for_each(|consumer| consumer.queues(Kind::Traces, &mut collect_capacity));
+        output
+            .traces
+            .iter()
+            .for_each(|consumer| consumer.for_each_capacity(Kind::Traces, &mut collect_capacity));
     }
     state.admit(Capacity::combine_all(capacities))
 }

@@ -16,7 +16,7 @@ use component::{
     BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, HealthCell, NoExports,
     RunError, Setup, Stability,
 };
-use model::flow::{Capacity, Consume, Downstream as _, QueueControl};
+use model::flow::{Capacity, Consume, Downstream as _, Visitor};
 use model::logs::{Lines, Logs};
 use model::{Labels, Receipt};
 use operators::{Encoding, Multiline, Records};
@@ -105,8 +105,8 @@ impl Consume<Logs> for Forwarder {
         self.forward(lines.receipt.clone(), |converter, out| converter.convert(&lines, out));
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        self.outputs.queues(Kind::Logs, visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.outputs.walk(Kind::Logs, visitor);
     }
 }
 
@@ -323,7 +323,7 @@ impl FileLog {
     async fn stop(mut self) {
         let deadline = Instant::now() + ACK_TIMEOUT;
         self.forwarder.forward(Receipt::default(), Converter::flush);
-        self.forwarder.outputs.for_each_queue(Kind::Logs, |queue| queue.flush());
+        self.forwarder.outputs.flush_all(Kind::Logs);
         while !self.save_positions() && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }

@@ -236,6 +236,6 @@ impl Handler for Forwarder {
     }
 
     fn flush(&self) {
-        self.outputs.for_each_queue(self.kind, |queue| queue.flush());
+        self.outputs.flush_all(self.kind);
     }
 }

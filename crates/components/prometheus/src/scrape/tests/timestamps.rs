@@ -1,6 +1,6 @@
 //! Tests what an aggregate receives from a target that starts to expose timestamps.
 
-use model::source_state::{SourceId, SourceState, visit_with_state};
+use model::source_state::{SourceId, SourceState};
 
 use super::limits::changing_target;
 use super::*;
@@ -25,8 +25,9 @@ impl Consume<Samples> for MockAggregate {
         Consume::<Samples>::consume(&self.0, batch);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit_with_state(self, &self.0, visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.0.walk((), visitor);
+        visitor.state(self);
     }
 }
 

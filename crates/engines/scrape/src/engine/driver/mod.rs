@@ -433,7 +433,7 @@ impl Driver {
     /// Flushes the downstream queues if any targets were given up.
     fn flush_if_stopped(&self, stopped_count: usize) {
         if stopped_count > 0 {
-            self.shared.deps.sink.for_each_queue((), |queue| queue.flush());
+            self.shared.deps.sink.flush_all(());
         }
     }
 

@@ -30,7 +30,7 @@ impl Driver {
             self.end_removed_targets();
         }
         self.shared.deps.metrics.owned.sub(self.entries.values().filter(|entry| entry.owned).count() as i64);
-        self.shared.deps.sink.for_each_queue((), |queue| queue.flush());
+        self.shared.deps.sink.flush_all(());
     }
 
     /// Sends the markers that only wait for their slot, because no other process knows those targets.

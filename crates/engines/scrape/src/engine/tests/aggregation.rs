@@ -1,7 +1,7 @@
 //! Tests what an aggregate receives in place of a rejected sample.
 
-use model::flow::{Consume, QueueControl, Samples};
-use model::source_state::{SourceId, SourceState, visit_with_state};
+use model::flow::{Consume, Samples, Visitor};
+use model::source_state::{SourceId, SourceState};
 
 use super::formats::{PROTOBUF, histogram_with_count};
 use super::*;
@@ -26,8 +26,9 @@ impl Consume<Samples> for MockAggregate {
         Consume::<Samples>::consume(&self.0, batch);
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
-        visit_with_state(self, &self.0, visit);
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.0.walk((), visitor);
+        visitor.state(self);
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flate2::{Compression, write::GzEncoder};
-use model::flow::{Consume, QueueControl, Samples};
+use model::flow::{Consume, Samples, Visitor};
 use model::{Batch, Labels};
 use parking_lot::Mutex;
 use prometheus::{Registry, TextEncoder};
@@ -99,7 +99,7 @@ impl Consume<Samples> for Sink {
         }
     }
 
-    fn queues(&self, (): (), _: &mut dyn FnMut(&dyn QueueControl)) {}
+    fn walk(&self, (): (), _: &mut dyn Visitor) {}
 }
 
 /// An engine with one bad target, which is scraped once, and healthy targets, which are scraped continuously.

@@ -11,7 +11,7 @@ use component::{
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use model::Batch;
-use model::flow::{Capacity, Consume, NoQueue, QueueControl, Samples};
+use model::flow::{Capacity, Consume, Samples, Visitor};
 use prometheus::Gauge;
 use syntax::{Block, FromValue as _, Secret, Stability, Value};
 use tokio::sync::mpsc;
@@ -194,9 +194,9 @@ impl Consume<Samples> for Input {
         self.1.record(format!("consume {}", self.0));
     }
 
-    fn queues(&self, (): (), visit: &mut dyn FnMut(&dyn QueueControl)) {
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         assert!(!self.1.has_fault("queues", &self.0), "fault in queues");
-        visit(&NoQueue(Capacity::Available));
+        visitor.gate(&Capacity::Available);
     }
 }
 
