@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use collector_fuzz::{
     Parser, field, has_counted_repetition, join, queue_record_seeds, temporary_file, texts, varint, words,
 };
-use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
+use component::{Fanout, Flush, Receiver, Services, Setup, Transform, Buffering as _};
 use loki_components::source::{api, awsfirehose, azure_event_hubs, gcplog, gelf, journal};
 use model::flow::{Consume, Visitor};
 use model::logs::{Entry, Lines, Logs};

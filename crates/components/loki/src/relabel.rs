@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use component::{BuildError, Fanout, RelabelRules, RuleBlock, Setup, Transform};
+use component::{BuildError, Fanout, Parts, RelabelRules, RuleBlock, Setup, Staged, Transform};
 use drop_report::{DropReporter, RuleFinder};
 use model::Labels;
 use model::flow::Consume as _;
@@ -97,6 +97,12 @@ impl Transform for Relabel {
         }
     }
 
+    fn parts(&self) -> Parts<'_, Logs> {
+        Parts { stages: Some(self), ..Parts::default() }
+    }
+}
+
+impl Staged<Logs> for Relabel {
     fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
         let streams = lines.entries.iter().filter_map(|entry| lines.streams.get(entry.stream as usize));
         let rule = self.finder.last_dropping_rule(streams.cloned());

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use component::{BuildError, Fanout, MetricsReceiver, Setup, Stability, Target, Transform};
+use component::{
+    BuildError, Fanout, LabelEditor, MetricsReceiver, Parts, Setup, Stability, Target, Transform,
+};
 use model::flow::{Consume as _, CopyCost, Samples};
 use model::transform::LayoutMapper;
 use model::{Batch, Labels, LabelsBuilder};
@@ -105,11 +107,6 @@ impl Transform for Enrich {
         Exports { receiver }
     }
 
-    fn edit(&self, labels: &mut LabelsBuilder) -> Option<bool> {
-        self.lookup.enrich(labels);
-        Some(true)
-    }
-
     fn apply(&self, batch: Batch, next: &Fanout) {
         let mut edit = |labels: &mut LabelsBuilder| {
             self.lookup.enrich(labels);
@@ -120,6 +117,17 @@ impl Transform for Enrich {
         if let Some(batch) = batch {
             next.consume(batch);
         }
+    }
+
+    fn parts(&self) -> Parts<'_, Samples> {
+        Parts { labels: Some(self), ..Parts::default() }
+    }
+}
+
+impl LabelEditor for Enrich {
+    fn edit(&self, labels: &mut LabelsBuilder) -> bool {
+        self.lookup.enrich(labels);
+        true
     }
 
     fn copy_cost(&self) -> CopyCost {

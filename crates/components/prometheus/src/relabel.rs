@@ -4,7 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Metrics, MetricsReceiver, RelabelRules, RuleBlock, Setup, Transform};
+use component::{
+    BuildError, Fanout, LabelEditor, Metrics, MetricsReceiver, Parts, RelabelRules, RuleBlock, Setup,
+    Transform,
+};
 use drop_report::{DropReporter, RuleFinder};
 use model::flow::{Consume as _, CopyCost, Samples};
 use model::relabel::{NameScheme, Rules};
@@ -143,14 +146,6 @@ impl Transform for Relabel {
         Exports { receiver, rules: RelabelRules::new(self.rules.clone()) }
     }
 
-    fn fingerprint(&self) -> Option<u64> {
-        Some(self.fingerprint)
-    }
-
-    fn edit(&self, labels: &mut LabelsBuilder) -> Option<bool> {
-        Some(self.rules.apply(labels))
-    }
-
     fn apply(&self, batch: Batch, next: &Fanout) {
         self.processed.inc_by(batch.len() as u64);
 
@@ -163,10 +158,24 @@ impl Transform for Relabel {
         next.consume(batch);
     }
 
+    fn parts(&self) -> Parts<'_, Samples> {
+        Parts { labels: Some(self), ..Parts::default() }
+    }
+}
+
+impl LabelEditor for Relabel {
+    fn edit(&self, labels: &mut LabelsBuilder) -> bool {
+        self.rules.apply(labels)
+    }
+
     fn copy_cost(&self) -> CopyCost {
         // The scrape leaves enough for a copy that only omits series.
         let rewrites = self.rules.configs().any(|rule| !matches!(rule.action.as_str(), "drop" | "keep"));
         CopyCost { label_copies: usize::from(rewrites), series_bytes: 0 }
+    }
+
+    fn fingerprint(&self) -> Option<u64> {
+        Some(self.fingerprint)
     }
 }
 

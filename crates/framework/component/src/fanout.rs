@@ -35,7 +35,7 @@ pub struct Fanout<S: Signal = Samples> {
 }
 
 /// Receives the kind and the number of the items that are passed to a fan-out.
-type Observer<K> = Arc<dyn Fn(K, u64) + Send + Sync>;
+pub type Observer<K> = Arc<dyn Fn(K, u64) + Send + Sync>;
 
 /// How forwarded data is exposed to live debugging.
 #[derive(Clone)]
@@ -121,7 +121,7 @@ impl<S: Signal> Fanout<S> {
 
     /// Returns a copy that calls `observer` with the kind and the number of the items that it is given.
     #[must_use]
-    pub fn observed(&self, observer: Arc<dyn Fn(S::Kind, u64) + Send + Sync>) -> Self {
+    pub fn observed(&self, observer: Observer<S::Kind>) -> Self {
         let mut copy = self.clone();
         copy.observer = Some(observer);
         copy
@@ -213,7 +213,7 @@ impl<S: Owned> Fanout<S> {
     /// Forwards one chunk of a flush as soon as the queues downstream have capacity, in order. `bytes` is its
     /// size, which should be a few MiB at most.
     ///
-    /// Only for a [`Transform`](crate::Transform) with a tick: its run loop retries the chunks that wait.
+    /// Only for a transform with [`Buffering`](crate::Buffering): its run loop retries the chunks that wait.
     pub fn consume_paced(&self, chunk: S::OwnedData, bytes: usize) {
         self.backlog.push(chunk, bytes, self);
     }

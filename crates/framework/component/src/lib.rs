@@ -51,7 +51,7 @@ pub use drop_recorder::DropRecorder;
 pub use enrichment::Enrichment;
 pub use error_kind::{ClassifiedError, ErrorKind};
 pub use failure_log::FailureLog;
-pub use fanout::Fanout;
+pub use fanout::{Fanout, Observer};
 pub use health::{
     EndpointCondition, EndpointFailure, Health, HealthCause, HealthCell, HealthState, ProbeEffect,
 };
@@ -73,6 +73,8 @@ pub use syntax::Stability;
 pub use tap::{ItemSelector, LabelMatcher, OutcomeFilter, Tap, TapEvent, TapFilter};
 pub use target::Target;
 pub use targets::Targets;
-pub use transform::{Flush, Transform, TransformComponent};
+pub use transform::{
+    Admission, Buffering, Flush, LabelEditor, Parts, PeerInput, Staged, Transform, TransformComponent,
+};
 pub use unsupported::{Unsupported, UnsupportedComponent, UnsupportedReason};
 pub use wiring::{Wiring, WiringListener};

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use model::Item;
 use model::flow::{Consume, Signal, Visitor};
-use model::{Item, LabelsBuilder};
 
 use crate::fanout::Fanout;
 use crate::tap::{Outcomes, Tap, TapEvent};
-use crate::transform::Transform;
+use crate::transform::{LabelEditor, Transform};
 
 /// The data type of a transform's signal.
 type Data<'a, T> = <<T as Transform>::Signal as Signal>::Data<'a>;
@@ -21,9 +21,8 @@ pub(crate) fn apply<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanou
     if T::Signal::split_around(&data, 0).is_some() {
         return trace_items(transform, data, next, tap);
     }
-    let edits_labels_only = transform.edit(&mut LabelsBuilder::default()).is_some();
-    if edits_labels_only {
-        tap.sample::<T::Signal>(&data, |item| trace_label_edit(transform, item));
+    if let Some(editor) = transform.parts().labels {
+        tap.sample::<T::Signal>(&data, |item| trace_label_edit(editor, item));
         transform.apply(data, &next.without_tap());
     } else {
         tap.publish_input::<T::Signal>(&data);
@@ -34,6 +33,7 @@ pub(crate) fn apply<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanou
 /// Passes each sampled item to the transform separately and in order, so that the output of that call can be
 /// attributed to the item.
 fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::Signal>, tap: &Tap) {
+    let parts = transform.parts();
     let untapped = next.without_tap();
     let apply_non_empty = |data: Data<'_, T>, next: &Fanout<T::Signal>| {
         if T::Signal::count(&data) > 0 {
@@ -48,10 +48,17 @@ fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::
         let Some([before, single, after]) = T::Signal::split_around(&rest, index) else { break };
         apply_non_empty(before, &untapped);
         let recorded = Arc::default();
-        let was_buffering = transform.has_buffered_data();
-        let dropped_by = transform.trace(single, &next.recording_to(&recorded));
+        let was_buffering = parts.has_buffered_data();
+        let recording = next.recording_to(&recorded);
+        let dropped_by = match parts.stages {
+            Some(stages) => stages.trace(single, &recording),
+            None => {
+                transform.apply(single, &recording);
+                None
+            }
+        };
         let output = std::mem::take(&mut *recorded.lock());
-        if was_buffering || transform.has_buffered_data() {
+        if was_buffering || parts.has_buffered_data() {
             // The item may have been buffered, and the output may belong to earlier items.
             tap.publish(Outcomes::Any, &TapEvent { input: Some(input), ..TapEvent::default() });
             for item in output {
@@ -67,9 +74,9 @@ fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::
 }
 
 /// Computes the outcome of an item for a transform that only edits labels.
-fn trace_label_edit<T: Transform>(transform: &T, input: Item) -> TapEvent {
+fn trace_label_edit(editor: &dyn LabelEditor, input: Item) -> TapEvent {
     let mut labels = input.labels.to_builder();
-    let is_retained = transform.edit(&mut labels) != Some(false) && !labels.is_empty();
+    let is_retained = editor.edit(&mut labels) && !labels.is_empty();
     let output = is_retained.then(|| Item { labels: labels.build(), ..input.clone() });
     TapEvent { input: Some(input), output: Some(output.into_iter().collect()), dropped_by: None }
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use aho_corasick::{AhoCorasick, BuildError as KeywordError};
 use component::discovery::DurationSummary;
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Parts, Setup, Staged, Transform};
 use model::Labels;
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs};
@@ -178,6 +178,12 @@ impl Transform for SecretFilter {
         }
     }
 
+    fn parts(&self) -> Parts<'_, Logs> {
+        Parts { stages: Some(self), ..Parts::default() }
+    }
+}
+
+impl Staged<Logs> for SecretFilter {
     fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
         self.apply(lines, next);
 

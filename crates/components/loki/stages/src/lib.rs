@@ -42,7 +42,7 @@ mod windows;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
 
-use component::{BuildError, Fanout, Flush, Receiver, Setup, Transform};
+use component::{Admission, Buffering, BuildError, Fanout, Flush, Parts, Receiver, Setup, Staged, Transform};
 use drop_report::DropReporter;
 use model::flow::{Capacity, Downstream as _};
 use model::logs::{Lines, Logs};
@@ -155,7 +155,6 @@ impl Drop for Process {
 impl Transform for Process {
     const NAME: &'static str = "loki.process";
     const ACTIVITY: &'static str = "processing";
-    const TICK: Option<Duration> = Some(Duration::from_millis(250));
     type Signal = Logs;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -202,20 +201,14 @@ impl Transform for Process {
         rows.forward(next);
     }
 
-    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
-        let stream_keys = vec![OnceLock::new(); lines.streams.len()];
-        let mut rows = Batch::new(&self.streams, lines.entries.len());
-        let mut stages_passed = 0;
-        for row in to_rows(lines, &stream_keys) {
-            stages_passed = stages_passed.max(self.pipeline.trace(row, &mut |row| rows.push(row)));
-        }
-        rows.forward(next);
-
-        self.stage_names.get(stages_passed).map(|name| format!("stage {} ({name})", stages_passed + 1))
+    fn parts(&self) -> Parts<'_, Logs> {
+        Parts { buffer: Some(self), admission: Some(self), stages: Some(self), ..Parts::default() }
     }
+}
 
+impl Buffering<Logs> for Process {
     fn tick(&self) -> Option<Duration> {
-        if self.pipeline.needs_timer() { Self::TICK } else { None }
+        if self.pipeline.needs_timer() { Some(Duration::from_millis(250)) } else { None }
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Logs>) {
@@ -228,8 +221,24 @@ impl Transform for Process {
     fn has_buffered_data(&self) -> bool {
         self.pipeline.has_buffered()
     }
+}
 
+impl Admission<Logs> for Process {
     fn capacity(&self) -> Capacity {
         if self.pipeline.is_buffer_full() { Capacity::Blocked } else { Capacity::Available }
+    }
+}
+
+impl Staged<Logs> for Process {
+    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+        let stream_keys = vec![OnceLock::new(); lines.streams.len()];
+        let mut rows = Batch::new(&self.streams, lines.entries.len());
+        let mut stages_passed = 0;
+        for row in to_rows(lines, &stream_keys) {
+            stages_passed = stages_passed.max(self.pipeline.trace(row, &mut |row| rows.push(row)));
+        }
+        rows.forward(next);
+
+        self.stage_names.get(stages_passed).map(|name| format!("stage {} ({name})", stages_passed + 1))
     }
 }

@@ -171,7 +171,7 @@ impl MultilineStage {
 
 #[cfg(test)]
 mod tests {
-    use component::Transform as _;
+    use component::Buffering as _;
 
     use crate::testing::{config_error, process, run, setup};
 

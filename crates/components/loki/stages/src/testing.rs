@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use component::{Fanout, Flush, Receiver, Services, Setup, Transform};
+use component::{Admission as _, Buffering as _, Fanout, Flush, Receiver, Services, Setup, Transform};
 use model::flow::{Capacity, Consume, Visitor};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};

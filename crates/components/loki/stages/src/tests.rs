@@ -3,7 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{Component as _, Fanout, Flush, Receiver, Setup, Transform as _, TransformComponent};
+use component::{
+    Admission as _, Buffering as _, Component as _, Fanout, Flush, Receiver, Setup, Transform as _,
+    TransformComponent,
+};
 use model::flow::Capacity;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt, Throttle};

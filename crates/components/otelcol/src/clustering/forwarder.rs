@@ -61,7 +61,7 @@ impl<T: Routed> Instance<T> {
         };
 
         has_output_capacity
-            && self.transform.capacity() == Capacity::Available
+            && self.transform.parts().capacity() == Capacity::Available
             && memory::budget().admits_input()
     }
 

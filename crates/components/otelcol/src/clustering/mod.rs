@@ -18,7 +18,11 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use cluster::Cluster;
-use component::{BuildError, Fanout, Flush, Permission, Setup, Stability, Transform};
+use component::{
+    Admission, Buffering, BuildError, Fanout, Flush, Parts, PeerInput, Permission, Setup, Stability,
+    Transform,
+};
+use futures_util::future::BoxFuture;
 use model::flow::Capacity;
 use otlp::{Kind, Otlp, Telemetry};
 use syntax::Block;
@@ -41,7 +45,7 @@ pub struct Clustering {
 }
 
 /// A transform that needs all data with the same [`RoutingKey`] on one node.
-pub(crate) trait Routed: Transform<Signal = Otlp> {
+pub(crate) trait Routed: Transform<Signal = Otlp> + Buffering<Otlp> {
     /// What determines the owner of the input.
     const ROUTE_BY: RouteBy;
     /// The signal that the component emits for routed input.
@@ -81,12 +85,13 @@ impl<T: Routed> Clustered<T> {
     }
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl<T: Routed> Transform for Clustered<T> {
     const NAME: &'static str = T::NAME;
     const STABILITY: Stability = T::STABILITY;
     const ACTIVITY: &'static str = T::ACTIVITY;
-    const TICK: Option<Duration> = T::TICK;
     const EMITS: Option<Kind> = T::EMITS;
+    const IS_DESTINATION: bool = T::IS_DESTINATION;
     type Signal = Otlp;
     type Arguments = T::Arguments;
     type Exports = T::Exports;
@@ -118,20 +123,6 @@ impl<T: Routed> Transform for Clustered<T> {
         previous.is_retired.store(true, Relaxed);
     }
 
-    fn activate(&self, next: &Fanout<Otlp>) {
-        if let Some(forwarder) = &self.forwarder {
-            let mode = if self.is_enabled { Mode::Enabled } else { Mode::Disabled };
-            forwarder.activate(Instance { transform: self.transform.clone(), next: next.clone() }, mode);
-        }
-    }
-
-    async fn hand_over(&self) {
-        if let Some(forwarder) = &self.forwarder {
-            forwarder.stop().await;
-        }
-        self.is_retired.store(true, Relaxed);
-    }
-
     fn outputs(arguments: &T::Arguments) -> Vec<Consumer> {
         T::outputs(arguments)
     }
@@ -150,6 +141,38 @@ impl<T: Routed> Transform for Clustered<T> {
         }
     }
 
+    fn parts(&self) -> Parts<'_, Otlp> {
+        // Tracing would bypass `apply`.
+        Parts {
+            buffer: Some(self),
+            admission: Some(self),
+            peers: Some(self),
+            stages: None,
+            ..self.transform.parts()
+        }
+    }
+}
+
+impl<T: Routed> PeerInput<Otlp> for Clustered<T> {
+    fn activate(&self, next: &Fanout<Otlp>) {
+        if let Some(forwarder) = &self.forwarder {
+            let mode = if self.is_enabled { Mode::Enabled } else { Mode::Disabled };
+            forwarder.activate(Instance { transform: self.transform.clone(), next: next.clone() }, mode);
+        }
+    }
+
+    fn hand_over(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            if let Some(forwarder) = &self.forwarder {
+                forwarder.stop().await;
+            }
+            self.is_retired.store(true, Relaxed);
+        })
+    }
+}
+
+#[deny(clippy::missing_trait_methods)]
+impl<T: Routed> Buffering<Otlp> for Clustered<T> {
     fn tick(&self) -> Option<Duration> {
         self.transform.tick()
     }
@@ -163,18 +186,23 @@ impl<T: Routed> Transform for Clustered<T> {
     fn has_buffered_data(&self) -> bool {
         self.is_enabled || self.transform.has_buffered_data()
     }
+}
 
+#[deny(clippy::missing_trait_methods)]
+impl<T: Routed> Admission<Otlp> for Clustered<T> {
     fn capacity(&self) -> Capacity {
         let is_full = self.active_forwarder().is_some_and(Forwarder::is_full);
-        if is_full { Capacity::Blocked } else { self.transform.capacity() }
+        if is_full { Capacity::Blocked } else { self.transform.parts().capacity() }
     }
 
     fn problem(&self) -> Option<&'static str> {
-        self.transform.problem().or_else(|| self.active_forwarder()?.problem())
+        self.transform.parts().problem().or_else(|| self.active_forwarder()?.problem())
     }
 
     fn count_rejected(&self, kind: Kind, items: usize) {
-        self.transform.count_rejected(kind, items);
+        if let Some(admission) = self.transform.parts().admission {
+            admission.count_rejected(kind, items);
+        }
     }
 }
 

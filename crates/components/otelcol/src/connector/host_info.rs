@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
+use component::{Buffering, BuildError, Fanout, Flush, Parts, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, TimeRange};
@@ -65,7 +65,6 @@ pub struct HostInfo {
 impl Transform for HostInfo {
     const NAME: &'static str = "otelcol.connector.host_info";
     const ACTIVITY: &'static str = "tracking hosts";
-    const TICK: Option<Duration> = Some(Duration::from_secs(1));
     const EMITS: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
@@ -95,6 +94,16 @@ impl Transform for HostInfo {
             telemetry.resources().for_each(|group| self.record_host(&tenant, &group.resource()));
             Otlp::acknowledge(telemetry);
         }
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for HostInfo {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(1))
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {

@@ -67,7 +67,7 @@ fn dropped_by<T: Transform<Signal = Otlp>>(settings: &str, inputs: &[Telemetry])
 
         for input in inputs {
             processor.apply(input.clone(), &next);
-            processor.release(Flush::All, &next);
+            processor.parts().release(Flush::All, &next);
         }
     })
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Flush, Setup, Transform};
+use component::{Buffering, BuildError, Fanout, Flush, Parts, Setup, Transform};
 use model::Receipt;
 use model::flow::Downstream as _;
 use otlp::{Kind, Origin, Otlp, Part, Telemetry};
@@ -133,7 +133,6 @@ struct Metrics {
 impl Transform for Batch {
     const NAME: &'static str = "otelcol.processor.batch";
     const ACTIVITY: &'static str = "batching";
-    const TICK: Option<Duration> = Some(Duration::from_millis(50));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -179,6 +178,16 @@ impl Transform for Batch {
         }
         drop(pending);
         full.into_iter().for_each(|batch| self.send(batch, next));
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for Batch {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_millis(50))
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {

@@ -2,11 +2,9 @@
 //! `otelcol_processor_internal_duration_seconds`, for the processors that have them in Alloy.
 
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use component::{BuildError, Fanout, Flush, Permission, Setup, Stability, Transform};
-use model::flow::Capacity;
-use model::source_state::SourceState;
+use component::{BuildError, Fanout, Observer, Parts, Permission, Setup, Stability, Transform};
 use otlp::{Kind, Otlp, Telemetry};
 use prometheus::{HistogramVec, IntCounterVec};
 
@@ -19,15 +17,16 @@ pub(crate) struct Counted<T> {
     incoming: IntCounterVec,
     outgoing: IntCounterVec,
     durations: HistogramVec,
-    count_outgoing: Arc<dyn Fn(Kind, u64) + Send + Sync>,
+    count_outgoing: Observer<Kind>,
 }
 
+#[deny(clippy::missing_trait_methods)]
 impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
     const NAME: &'static str = T::NAME;
     const STABILITY: Stability = T::STABILITY;
     const ACTIVITY: &'static str = T::ACTIVITY;
-    const TICK: Option<Duration> = T::TICK;
     const EMITS: Option<Kind> = T::EMITS;
+    const IS_DESTINATION: bool = T::IS_DESTINATION;
     type Signal = Otlp;
     type Arguments = T::Arguments;
     type Exports = T::Exports;
@@ -53,25 +52,13 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
             )
             .map_err(BuildError::new)?;
         let forwarded = outgoing.clone();
-        let count_outgoing: Arc<dyn Fn(Kind, u64) + Send + Sync> =
+        let count_outgoing: Observer<Kind> =
             Arc::new(move |kind: Kind, items: u64| forwarded.with_label_values(&[kind.name()]).inc_by(items));
         Ok(Self { processor: T::new(arguments, setup)?, incoming, outgoing, durations, count_outgoing })
     }
 
     fn inherit(&mut self, previous: &Self) {
         self.processor.inherit(&previous.processor);
-    }
-
-    fn activate(&self, next: &Fanout<Otlp>) {
-        self.processor.activate(&next.observed(self.count_outgoing.clone()));
-    }
-
-    async fn hand_over(&self) {
-        self.processor.hand_over().await;
-    }
-
-    fn source_state(&self) -> Option<&dyn SourceState> {
-        self.processor.source_state()
     }
 
     fn outputs(arguments: &T::Arguments) -> Vec<Consumer> {
@@ -100,27 +87,8 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
         self.durations.with_label_values(&labels).observe(elapsed.as_secs_f64());
     }
 
-    fn tick(&self) -> Option<Duration> {
-        self.processor.tick()
-    }
-
-    fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
-        self.processor.release(flush, &next.observed(self.count_outgoing.clone()));
-    }
-
-    fn problem(&self) -> Option<&'static str> {
-        self.processor.problem()
-    }
-
-    fn has_buffered_data(&self) -> bool {
-        self.processor.has_buffered_data()
-    }
-
-    fn capacity(&self) -> Capacity {
-        self.processor.capacity()
-    }
-
-    fn count_rejected(&self, kind: Kind, items: usize) {
-        self.processor.count_rejected(kind, items);
+    fn parts(&self) -> Parts<'_, Otlp> {
+        // Tracing would bypass `apply`.
+        Parts { output_observer: Some(&self.count_outgoing), stages: None, ..self.processor.parts() }
     }
 }

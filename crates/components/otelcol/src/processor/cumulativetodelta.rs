@@ -4,9 +4,8 @@ use std::mem::discriminant;
 use std::time::Duration;
 
 use byte_reader::ByteReader as _;
-use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
+use component::{Buffering, BuildError, DropRecorder, Fanout, Flush, Parts, Setup, Transform};
 use model::flow::Consume as _;
-use model::source_state::SourceState;
 use otlp::{DataPoint, Entry, Kind, MetricKind, Otlp, Telemetry, Temporality};
 use regex::Regex;
 use syntax::Block;
@@ -175,7 +174,6 @@ pub struct CumulativeToDelta {
 impl Transform for CumulativeToDelta {
     const NAME: &'static str = "otelcol.processor.cumulativetodelta";
     const ACTIVITY: &'static str = "converting to deltas";
-    const TICK: Option<Duration> = Some(Duration::from_secs(10));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -195,10 +193,6 @@ impl Transform for CumulativeToDelta {
 
     fn inherit(&mut self, previous: &Self) {
         self.streams = previous.streams.clone();
-    }
-
-    fn source_state(&self) -> Option<&dyn SourceState> {
-        Some(&self.streams)
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -227,6 +221,16 @@ impl Transform for CumulativeToDelta {
         if !deltas.is_empty() {
             next.consume(deltas);
         }
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), state: Some(&self.streams), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for CumulativeToDelta {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(10))
     }
 
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {

@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
+use component::{Buffering, BuildError, DropRecorder, Fanout, Flush, Parts, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{DataPoint, Kind, Level, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
@@ -109,7 +109,6 @@ pub struct DeltaToCumulative {
 impl Transform for DeltaToCumulative {
     const NAME: &'static str = "otelcol.processor.deltatocumulative";
     const ACTIVITY: &'static str = "accumulating deltas";
-    const TICK: Option<Duration> = Some(Duration::from_secs(10));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -172,6 +171,16 @@ impl Transform for DeltaToCumulative {
         if !output.is_empty() {
             next.consume(output);
         }
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for DeltaToCumulative {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(10))
     }
 
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {

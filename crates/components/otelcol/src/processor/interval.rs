@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Flush, Setup, Transform};
+use component::{Buffering, BuildError, Fanout, Flush, Parts, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::{
     DataPoint, Entry, ExportBuilder, Kind, Level, Metric, MetricData, MetricKind, Otlp, Resource, Scope,
@@ -119,7 +119,6 @@ pub struct Interval {
 impl Transform for Interval {
     const NAME: &'static str = "otelcol.processor.interval";
     const ACTIVITY: &'static str = "buffering the latest points";
-    const TICK: Option<Duration> = Some(Duration::from_millis(250));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -146,6 +145,16 @@ impl Transform for Interval {
         });
         drop(state);
         if passthrough.is_empty() { Otlp::acknowledge(passthrough) } else { next.consume(passthrough) }
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for Interval {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_millis(250))
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {

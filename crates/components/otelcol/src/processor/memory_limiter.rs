@@ -5,7 +5,7 @@
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
+use component::{Admission, Buffering, BuildError, DropRecorder, Fanout, Flush, Parts, Setup, Transform};
 use model::flow::{Capacity, Consume as _, Signal as _};
 use otlp::{Otlp, Telemetry};
 use prometheus::IntCounter;
@@ -89,7 +89,6 @@ pub struct MemoryLimiter {
 impl Transform for MemoryLimiter {
     const NAME: &'static str = "otelcol.processor.memory_limiter";
     const ACTIVITY: &'static str = "monitoring memory usage";
-    const TICK: Option<Duration> = Some(Duration::from_secs(1));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -132,6 +131,16 @@ impl Transform for MemoryLimiter {
         Otlp::discard_as_lost(telemetry);
     }
 
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), admission: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for MemoryLimiter {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(1))
+    }
+
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         let budget = memory::budget();
         let used = budget.used_without_caches() as u64;
@@ -146,7 +155,9 @@ impl Transform for MemoryLimiter {
             );
         }
     }
+}
 
+impl Admission<Otlp> for MemoryLimiter {
     fn capacity(&self) -> Capacity {
         if self.state.load(Ordering::Relaxed) == 0 { Capacity::Available } else { Capacity::Blocked }
     }

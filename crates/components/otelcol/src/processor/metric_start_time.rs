@@ -4,9 +4,8 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use byte_reader::ByteReader as _;
-use component::{BuildError, DropRecorder, Fanout, Flush, Setup, Transform};
+use component::{Buffering, BuildError, DropRecorder, Fanout, Flush, Parts, Setup, Transform};
 use model::flow::Consume as _;
-use model::source_state::SourceState;
 use otlp::encode::Number;
 use otlp::{DataPoint, Entry, Kind, MetricKind, Otlp, Telemetry, Temporality};
 use regex::Regex;
@@ -203,7 +202,6 @@ pub struct MetricStartTime {
 impl Transform for MetricStartTime {
     const NAME: &'static str = "otelcol.processor.metric_start_time";
     const ACTIVITY: &'static str = "setting start times";
-    const TICK: Option<Duration> = Some(Duration::from_secs(10));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -226,10 +224,6 @@ impl Transform for MetricStartTime {
         if self.strategy == previous.strategy {
             self.streams = previous.streams.clone();
         }
-    }
-
-    fn source_state(&self) -> Option<&dyn SourceState> {
-        Some(&self.streams)
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -262,6 +256,16 @@ impl Transform for MetricStartTime {
         if !adjusted.is_empty() {
             next.consume(adjusted);
         }
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), state: Some(&self.streams), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for MetricStartTime {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(10))
     }
 
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {

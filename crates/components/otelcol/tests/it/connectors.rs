@@ -37,7 +37,7 @@ fn run_connector<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, spans:
     let request = json!({"resourceSpans": spans.iter().map(resource).collect::<Vec<_>>()}).to_string();
     let bytes = from_json(Kind::Traces, request.as_bytes()).unwrap();
     connector.apply(Telemetry::validate(Kind::Traces, bytes.into()).unwrap(), &next);
-    connector.release(Flush::All, &next);
+    connector.parts().release(Flush::All, &next);
     let telemetry = collected.take();
     let output: Vec<u8> =
         telemetry.iter().flat_map(Telemetry::parts).flat_map(|part| part.bytes.to_vec()).collect();

@@ -42,7 +42,7 @@ pub fn process_all<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind, requ
         processor.apply(telemetry.with_origin_and_receipt(None, &receipt), &next);
         receipt.acknowledge();
     }
-    processor.release(Flush::All, &next);
+    processor.parts().release(Flush::All, &next);
     assert_eq!(acknowledged.load(Ordering::Relaxed), requests.len(), "every request must be acknowledged");
     let items = collected.items();
     let encoded: Vec<u8> = collected

@@ -98,7 +98,7 @@ fn output_for_many_events<T: Transform<Signal = Otlp>>(settings: &str) -> (usize
         });
     });
     connector.apply(Telemetry::validate(Kind::Traces, request).unwrap(), &next);
-    connector.release(Flush::All, &next);
+    connector.parts().release(Flush::All, &next);
     (collected.take().iter().map(Telemetry::len).sum(), setup)
 }
 

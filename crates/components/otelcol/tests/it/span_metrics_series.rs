@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use component::{Fanout, Flush, Services, Setup, Transform};
+use component::{Buffering as _, Fanout, Flush, Services, Setup, Transform};
 use otelcol_components::Consumer;
 use otelcol_components::connector::spanmetrics::SpanMetrics;
 use otlp::{Kind, Otlp, Telemetry, to_json};

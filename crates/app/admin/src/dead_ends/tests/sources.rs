@@ -4,8 +4,8 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use component::{
-    BuildError, Fanout, MetricsReceiver, Registration, RelabelRules, Replicas, Setup, Transform,
-    TransformComponent,
+    Buffering, BuildError, Fanout, Flush, MetricsReceiver, Parts, Registration, RelabelRules, Replicas,
+    Setup, Transform, TransformComponent,
 };
 use model::Batch;
 use model::flow::{Consume as _, Samples};
@@ -42,7 +42,6 @@ struct Fake<const BUFFERS: bool> {
 impl<const BUFFERS: bool> Transform for Fake<BUFFERS> {
     const NAME: &'static str = if BUFFERS { "test.buffer" } else { "test.source" };
     const ACTIVITY: &'static str = "running";
-    const TICK: Option<Duration> = if BUFFERS { Some(Duration::from_secs(3600)) } else { None };
     type Signal = Samples;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -70,6 +69,18 @@ impl<const BUFFERS: bool> Transform for Fake<BUFFERS> {
             next.consume(batch);
         }
     }
+
+    fn parts(&self) -> Parts<'_, Samples> {
+        Parts { buffer: BUFFERS.then_some(self), ..Parts::default() }
+    }
+}
+
+impl<const BUFFERS: bool> Buffering<Samples> for Fake<BUFFERS> {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(3600))
+    }
+
+    fn release(&self, _: Flush, _: &Fanout) {}
 
     fn has_buffered_data(&self) -> bool {
         self.buffer.lock().is_some()

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use component::{BuildError, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
+use component::{Buffering, BuildError, Fanout, Flush, Parts, Setup, StateCharge, StateLimit, Transform};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use model::flow::Signal as _;
@@ -67,7 +67,6 @@ pub struct ServiceGraph {
 impl Transform for ServiceGraph {
     const NAME: &'static str = "otelcol.connector.servicegraph";
     const ACTIVITY: &'static str = "measuring requests between services";
-    const TICK: Option<Duration> = Some(Duration::from_secs(1));
     const EMITS: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
@@ -130,6 +129,16 @@ impl Transform for ServiceGraph {
             }
             Otlp::acknowledge(telemetry);
         }
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for ServiceGraph {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(1))
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {

@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use component::{BuildError, Fanout, Flush, IdleEviction, Setup, StateCharge, StateLimit, Transform};
+use component::{
+    Buffering, BuildError, Fanout, Flush, IdleEviction, Parts, Setup, StateCharge, StateLimit, Transform,
+};
 use hashbrown::HashMap;
 use model::flow::Signal as _;
 use model::key_index::KeyIndex;
@@ -134,7 +136,6 @@ struct Series<T> {
 impl Transform for SpanMetrics {
     const NAME: &'static str = "otelcol.connector.spanmetrics";
     const ACTIVITY: &'static str = "measuring spans";
-    const TICK: Option<Duration> = Some(Duration::from_secs(1));
     const EMITS: Option<Kind> = Some(Kind::Metrics);
     type Signal = Otlp;
     type Arguments = Arguments;
@@ -191,6 +192,16 @@ impl Transform for SpanMetrics {
             self.record_spans(&tenant, &telemetry);
             Otlp::acknowledge(telemetry);
         }
+    }
+
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for SpanMetrics {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(1))
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {

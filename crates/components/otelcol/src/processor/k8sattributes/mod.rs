@@ -11,7 +11,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use component::{BuildError, ClassifiedError, Fanout, Flush, Permission, PermissionScope, Setup, Transform};
+use component::{
+    Admission, Buffering, BuildError, ClassifiedError, Fanout, Flush, Parts, Permission, PermissionScope,
+    Setup, Transform,
+};
 use kubernetes::object::{Object as _, Pod};
 use kubernetes::{Access, AnyView as _, View, WatchStatus, Watches};
 use model::flow::{Capacity, Consume as _};
@@ -52,7 +55,6 @@ struct Views {
 impl Transform for K8sAttributes {
     const NAME: &'static str = "otelcol.processor.k8sattributes";
     const ACTIVITY: &'static str = "adding Kubernetes attributes";
-    const TICK: Option<Duration> = Some(Duration::from_secs(1));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -110,6 +112,16 @@ impl Transform for K8sAttributes {
         next.consume(telemetry);
     }
 
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), admission: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for K8sAttributes {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_secs(1))
+    }
+
     /// Rebuilds the pod index if the watched objects have changed.
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         if self.arguments.passthrough {
@@ -140,7 +152,9 @@ impl Transform for K8sAttributes {
             self.index.store(Arc::new(Some(new_index)));
         }
     }
+}
 
+impl Admission<Otlp> for K8sAttributes {
     /// Applies backpressure until the pods are listed, because earlier telemetry would lack the attributes.
     fn capacity(&self) -> Capacity {
         let is_ready = self.arguments.passthrough || self.index.load().is_some() || self.has_timed_out();

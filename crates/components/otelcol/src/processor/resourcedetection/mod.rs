@@ -9,7 +9,10 @@ mod unsupported;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use component::{BuildError, ClassifiedError, ErrorKind, Fanout, Flush, HealthCell, Setup, Transform};
+use component::{
+    Admission, Buffering, BuildError, ClassifiedError, ErrorKind, Fanout, Flush, HealthCell, Parts, Setup,
+    Transform,
+};
 use kubernetes::{Access, Api, HostEnvironment};
 use model::flow::{Capacity, Consume as _};
 use otlp::{Level, Otlp, Telemetry, Value};
@@ -55,7 +58,6 @@ impl Drop for DetectionTask {
 impl Transform for ResourceDetection {
     const NAME: &'static str = "otelcol.processor.resourcedetection";
     const ACTIVITY: &'static str = "adding host attributes";
-    const TICK: Option<Duration> = Some(Duration::from_millis(100));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -97,6 +99,16 @@ impl Transform for ResourceDetection {
         }));
     }
 
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), admission: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for ResourceDetection {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_millis(100))
+    }
+
     /// Starts detection on the first call.
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         self.detection.get_or_init(|| {
@@ -108,7 +120,9 @@ impl Transform for ResourceDetection {
             }))
         });
     }
+}
 
+impl Admission<Otlp> for ResourceDetection {
     /// Applies backpressure until detection finishes or times out, so that early telemetry gets the
     /// attributes.
     fn capacity(&self) -> Capacity {

@@ -13,7 +13,10 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use component::{BuildError, DropRecorder, Fanout, Flush, Setup, StateCharge, StateLimit, Transform};
+use component::{
+    Admission, Buffering, BuildError, DropRecorder, Fanout, Flush, Parts, Setup, StateCharge, StateLimit,
+    Transform,
+};
 use hashbrown::hash_map::EntryRef;
 use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
 use otlp::{Kind, Otlp, RequestWriter, Resource, Span, Telemetry};
@@ -147,7 +150,6 @@ impl Metrics {
 impl Transform for TailSampling {
     const NAME: &'static str = "otelcol.processor.tail_sampling";
     const ACTIVITY: &'static str = "sampling traces";
-    const TICK: Option<Duration> = Some(Duration::from_millis(250));
     type Signal = Otlp;
     type Arguments = Arguments;
     type Exports = Exports;
@@ -211,6 +213,16 @@ impl Transform for TailSampling {
         }
     }
 
+    fn parts(&self) -> Parts<'_, Otlp> {
+        Parts { buffer: Some(self), admission: Some(self), ..Parts::default() }
+    }
+}
+
+impl Buffering<Otlp> for TailSampling {
+    fn tick(&self) -> Option<Duration> {
+        Some(Duration::from_millis(250))
+    }
+
     /// Decides the traces that are due, or all of them when the component stops.
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         if !self.is_superseded.load(Relaxed) {
@@ -221,7 +233,9 @@ impl Transform for TailSampling {
     fn has_buffered_data(&self) -> bool {
         !self.state.lock().buffered.is_empty()
     }
+}
 
+impl Admission<Otlp> for TailSampling {
     fn capacity(&self) -> Capacity {
         let is_full =
             self.arguments.block_on_overflow && self.state.lock().buffered.len() >= self.arguments.num_traces;

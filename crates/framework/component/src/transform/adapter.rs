@@ -1,18 +1,14 @@
-//! The base for components that process data in a pipeline.
-//!
-//! An implementation provides arguments and the processing. This module provides the receiver, the fan-out
-//! and health, and applies new arguments while data is flowing.
+//! Runs a [`Transform`] as a component.
 
 use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use model::LabelsBuilder;
 use model::flow::{Capacity, Consume, CopyCost, Downstream as _, Gate, Signal, Visitor};
-use model::source_state::SourceState;
-use syntax::{Block, Stability};
+use syntax::Stability;
 
+use super::{Admission, Flush, LabelEditor, Transform};
 use crate::backlog::RETRY_INTERVAL;
 use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup, Stop};
@@ -22,128 +18,6 @@ use crate::permission::Permission;
 use crate::receiver::Receiver;
 use crate::tap::Tap;
 use crate::tapped;
-
-/// Which of its buffered data a transform forwards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Flush {
-    /// The data whose time has come.
-    Due,
-    /// All of it, for example because the component stops or its arguments change.
-    All,
-}
-
-/// A processor that modifies, drops or counts data. Each set of arguments gets a new instance.
-pub trait Transform: Sized + Send + Sync + 'static {
-    /// The component name used in configurations.
-    const NAME: &'static str;
-    /// The component's stability level.
-    const STABILITY: Stability = Stability::GenerallyAvailable;
-    /// The health message while the component works, such as `relabeling`.
-    const ACTIVITY: &'static str;
-    /// How often [`Transform::release`] is called, or `None` if the transform buffers nothing.
-    const TICK: Option<Duration> = None;
-    /// The kind of data that the transform emits, if it generates new data instead of forwarding its input.
-    const EMITS: Option<<Self::Signal as Signal>::Kind> = None;
-    /// Whether the component is where its data is meant to end, as for one that writes it to the log. It has
-    /// no outputs, and is never reported as a dead end.
-    const IS_DESTINATION: bool = false;
-    /// The signal that the transform processes.
-    type Signal: Signal;
-    /// The component's arguments.
-    type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-    /// The component's exports, which include at least its receiver.
-    type Exports: Block + Clone + PartialEq + Send + Sync + 'static;
-
-    /// Returns the required Kubernetes API permissions. Without arguments, the result covers all possible
-    /// ones.
-    fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
-        Vec::new()
-    }
-
-    /// Creates the transform. Metrics that are looked up by name keep their values across argument updates.
-    ///
-    /// # Errors
-    /// Fails if the arguments are unusable. On an update, the previous arguments stay in effect.
-    fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
-
-    /// Takes over the state of the instance that this one replaces after a change of the arguments. That
-    /// instance can still be processing data, and gets a last [`Transform::release`] afterwards.
-    fn inherit(&mut self, _previous: &Self) {}
-
-    /// Called when this instance starts to receive the component's input, before the last
-    /// [`Transform::release`] of the one that it replaces. For a transform that also has other input.
-    fn activate(&self, _next: &Fanout<Self::Signal>) {}
-
-    /// Sends buffered data to other nodes when the component stops. The senders have stopped by then, and the
-    /// outputs still run. A last [`Transform::release`] follows.
-    fn hand_over(&self) -> impl Future<Output = ()> + Send {
-        async {}
-    }
-
-    /// Returns the state that moves to another node with a scrape target. Only a transform with a
-    /// [`Transform::TICK`] can have any.
-    fn source_state(&self) -> Option<&dyn SourceState> {
-        None
-    }
-
-    /// Returns the downstream receivers.
-    fn outputs(arguments: &Self::Arguments) -> Vec<Receiver<Self::Signal>>;
-
-    /// Builds the exports from the component's own receiver.
-    fn exports(&self, receiver: Receiver<Self::Signal>) -> Self::Exports;
-
-    /// Processes the data and forwards the result. Runs in the sender's task and may be called concurrently.
-    fn apply(&self, data: <Self::Signal as Signal>::Data<'_>, next: &Fanout<Self::Signal>);
-
-    /// Processes one item like [`Transform::apply`], and returns the name of the stage that dropped it.
-    /// Transforms that have stages implement this for live debugging.
-    fn trace(&self, data: <Self::Signal as Signal>::Data<'_>, next: &Fanout<Self::Signal>) -> Option<String> {
-        self.apply(data, next);
-        None
-    }
-
-    /// Edits an item's labels like [`Transform::apply`], and returns `Some(false)` if the item is dropped.
-    /// Transforms that use only labels implement this for live debugging.
-    fn edit(&self, _labels: &mut LabelsBuilder) -> Option<bool> {
-        None
-    }
-
-    /// Returns a hash of the settings, if they alone determine the output. See [`Consume::fingerprint`].
-    fn fingerprint(&self) -> Option<u64> {
-        None
-    }
-
-    /// See [`Consume::copy_cost`].
-    fn copy_cost(&self) -> CopyCost {
-        CopyCost::default()
-    }
-
-    /// Returns [`Transform::TICK`] for the current arguments, or `None` if they do not enable buffering.
-    fn tick(&self) -> Option<Duration> {
-        Self::TICK
-    }
-
-    /// Forwards the buffered data that is due, or all of it.
-    fn release(&self, _flush: Flush, _next: &Fanout<Self::Signal>) {}
-
-    /// Whether there is buffered data for [`Transform::release`] to forward.
-    fn has_buffered_data(&self) -> bool {
-        false
-    }
-
-    /// Returns whether the transform itself applies backpressure to senders.
-    fn capacity(&self) -> Capacity {
-        Capacity::Available
-    }
-
-    /// Returns the reason why the component is degraded. It is read after each tick.
-    fn problem(&self) -> Option<&'static str> {
-        None
-    }
-
-    /// Counts the items of a request that a source rejected while [`Transform::capacity`] blocked it.
-    fn count_rejected(&self, _kind: <Self::Signal as Signal>::Kind, _items: usize) {}
-}
 
 /// A delay longer than any call into a transform takes.
 const IN_FLIGHT_GRACE_PERIOD: Duration = Duration::from_millis(50);
@@ -171,7 +45,13 @@ impl<T: Transform> Stage<T> {
         };
         let next = next.map_err(BuildError::new)?;
 
-        Ok(Self { transform: T::new(arguments, setup)?, next, tap: setup.tap().clone() })
+        let transform = T::new(arguments, setup)?;
+        let next = match transform.parts().output_observer {
+            Some(observer) => next.observed(observer.clone()),
+            None => next,
+        };
+
+        Ok(Self { transform, next, tap: setup.tap().clone() })
     }
 
     fn apply(&self, data: <T::Signal as Signal>::Data<'_>) {
@@ -185,19 +65,25 @@ impl<T: Transform> Stage<T> {
     /// Whether a batch that was just applied has reached its destination, or may still lead to output.
     fn may_keep_input(&self, has_forwarded: bool) -> bool {
         // Many transforms use their tick only for housekeeping, and forward their input immediately.
-        let may_buffer =
-            self.transform.tick().is_some() && (!has_forwarded || self.transform.has_buffered_data());
+        let parts = self.transform.parts();
+        let may_buffer = parts.tick().is_some() && (!has_forwarded || parts.has_buffered_data());
 
         may_buffer || T::EMITS.is_some() || T::IS_DESTINATION
     }
 
+    fn has_buffer(&self) -> bool {
+        self.transform.parts().buffer.is_some()
+    }
+
     fn activate(&self) {
-        self.transform.activate(&self.next);
+        if let Some(peers) = self.transform.parts().peers {
+            peers.activate(&self.next);
+        }
     }
 
     fn release(&self, flush: Flush) {
         self.next.backlog.retry(&self.next);
-        self.transform.release(flush, &self.next);
+        self.transform.parts().release(flush, &self.next);
     }
 }
 
@@ -226,7 +112,7 @@ impl<T: Transform> Component for TransformComponent<T> {
 
         let mut reported_problem = None;
         let stop = loop {
-            let problem = self.stage.load().transform.problem();
+            let problem = self.stage.load().transform.parts().problem();
             if std::mem::replace(&mut reported_problem, problem) != problem {
                 match problem {
                     Some(problem) => context.health().degraded(problem.to_owned()),
@@ -234,7 +120,7 @@ impl<T: Transform> Component for TransformComponent<T> {
                 }
             }
 
-            let tick = self.stage.load().transform.tick();
+            let tick = self.stage.load().transform.parts().tick();
             let tick = if self.stage.load().next.backlog.is_empty() { tick } else { Some(RETRY_INTERVAL) };
             let tick = async {
                 match tick {
@@ -268,14 +154,17 @@ impl<T: Transform> Component for TransformComponent<T> {
             }
         };
         self.receiver.close();
-        self.stage.load_full().transform.hand_over().await;
-        self.stage.load().release(Flush::All);
-        if T::TICK.is_some() {
+        let stage = self.stage.load_full();
+        let peers = stage.transform.parts().peers;
+        if let Some(peers) = peers {
+            peers.hand_over().await;
+        }
+        stage.release(Flush::All);
+        if stage.has_buffer() {
             // Calls that were already in progress may have buffered more data.
             tokio::time::sleep(IN_FLIGHT_GRACE_PERIOD).await;
-            self.stage.load().release(Flush::All);
+            stage.release(Flush::All);
         }
-        let stage = self.stage.load_full();
         stage.next.backlog.drain(&stage.next).await;
 
         // Otherwise the receiver keeps the transform, and with it the limits that it has set downstream.
@@ -300,12 +189,12 @@ impl<T: Transform> TransformComponent<T> {
         setup.health().healthy(T::ACTIVITY); // before the new transform reports warnings
         let mut previous_stage = self.stage.swap(Arc::new(stage));
         self.stage.load().activate();
-        if T::TICK.is_some() {
+        if previous_stage.has_buffer() {
             // Wait for calls in progress, which may still buffer data in the old transform.
             while Arc::get_mut(&mut previous_stage).is_none() {
                 std::thread::yield_now();
             }
-            previous_stage.transform.release(Flush::All, &self.stage.load().next);
+            previous_stage.transform.parts().release(Flush::All, &self.stage.load().next);
         }
         Ok(exports)
     }
@@ -317,7 +206,7 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
     fn fingerprint(&self) -> Option<u64> {
         let stage = self.0.load();
         let outputs: Vec<u64> = stage.next.fingerprints().collect();
-        Some(crate::fingerprint((T::NAME, stage.transform.fingerprint()?, outputs)))
+        Some(crate::fingerprint((T::NAME, stage.transform.parts().labels?.fingerprint()?, outputs)))
     }
 
     fn consume(&self, data: <T::Signal as Signal>::Data<'_>) {
@@ -328,39 +217,44 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
 
     fn walk(&self, kind: <T::Signal as Signal>::Kind, visitor: &mut dyn Visitor) {
         let stage = self.0.load();
-        let is_blocked = stage.transform.capacity() == Capacity::Blocked;
-        if is_blocked {
-            visitor.gate(&BlockingTransform(&|items| stage.transform.count_rejected(kind, items)));
+        let parts = stage.transform.parts();
+        if let Some(admission) = parts.admission.filter(|admission| admission.capacity() == Capacity::Blocked)
+        {
+            visitor.gate(&BlockingTransform { admission, kind });
         }
         if let Some(emitted_kind) = T::EMITS {
             // The input ends at this component, so only the capacity of the queues downstream matters.
             return visitor.gate(&stage.next.capacity(emitted_kind));
         }
 
-        if T::TICK.is_some() {
+        if parts.buffer.is_some() {
             visitor.buffer(&|| stage.release(Flush::All));
         }
         stage.next.walk(kind, visitor);
-        if let Some(state) = stage.transform.source_state() {
+        if let Some(state) = parts.state {
             visitor.state(state);
         }
     }
 
     fn copy_cost(&self) -> CopyCost {
         let stage = self.0.load();
-        stage.transform.copy_cost() + stage.next.copy_cost()
+        stage.transform.parts().labels.map(LabelEditor::copy_cost).unwrap_or_default()
+            + stage.next.copy_cost()
     }
 }
 
 /// Represents a transform that blocks its sources, and reports their rejected requests to it.
-struct BlockingTransform<'a>(&'a dyn Fn(usize));
+struct BlockingTransform<'a, S: Signal> {
+    admission: &'a dyn Admission<S>,
+    kind: S::Kind,
+}
 
-impl Gate for BlockingTransform<'_> {
+impl<S: Signal> Gate for BlockingTransform<'_, S> {
     fn capacity(&self) -> Capacity {
         Capacity::Blocked
     }
 
     fn count_rejected(&self, items: usize) {
-        (self.0)(items);
+        self.admission.count_rejected(self.kind, items);
     }
 }
