@@ -9,3 +9,4 @@ pub mod glob;
 pub mod json;
 pub mod string;
 pub mod time;
+pub mod url;

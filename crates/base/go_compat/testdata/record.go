@@ -48,6 +48,7 @@ func main() {
 		Monitor_2006|UTC|Monitor_2010 15:04|Europe/Berlin|12:00`)
 	record("globs", globRow, from(`a a b é * * ? [a-b] [^a] [!a] [à-ü] [\]] \* {a}`), `[a [] []a] a\ [^] a**b`)
 	recordLibraries()
+	recordURLs()
 }
 
 // record writes a row for each edge case and for random inputs.

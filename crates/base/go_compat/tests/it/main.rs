@@ -6,6 +6,7 @@ mod floats;
 mod globs;
 mod strings;
 mod times;
+mod urls;
 
 /// Reads the rows of a table. An empty result means that Go returned an error.
 fn table<const COLUMNS: usize>(name: &str) -> Vec<[String; COLUMNS]> {

@@ -3,6 +3,7 @@
 use base64::Engine as _;
 use base64::alphabet;
 use base64::engine::{GeneralPurpose, GeneralPurposeConfig};
+use go_compat::url::{query_escape, query_unescape};
 
 use super::Arguments;
 use super::arguments::bad_argument;
@@ -56,38 +57,11 @@ fn encoded(engine: &GeneralPurpose, arguments: Arguments<'_>) -> Result<Value, C
 /// `url_encode(text)`: form encoding, a space becomes `+`.
 pub(super) fn url_encode(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [plain] = arguments.strings()?;
-    let mut encoded = String::with_capacity(plain.len());
-    for byte in plain.bytes() {
-        match byte {
-            b' ' => encoded.push('+'),
-            b'-' | b'_' | b'.' | b'~' => encoded.push(char::from(byte)),
-            _ if byte.is_ascii_alphanumeric() => encoded.push(char::from(byte)),
-            _ => encoded.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    Ok(Value::String(encoded.into()))
+    Ok(Value::String(query_escape(&plain).into()))
 }
 
 /// `url_decode(text)`: form encoding, `+` becomes a space.
 pub(super) fn url_decode(arguments: Arguments<'_>) -> Result<Value, CallError> {
     let [encoded] = arguments.strings()?;
-    let mut bytes = Vec::with_capacity(encoded.len());
-    let mut rest = encoded.as_str();
-    while let Some((plain, escape)) = rest.split_once('%') {
-        bytes.extend(plain.bytes().map(plus_to_space));
-        let digits = escape.get(..2).filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
-        let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
-        let Some(byte) = byte else {
-            let invalid_digits: String = escape.chars().take(2).collect();
-            return Err(bad_argument(0, format!("invalid URL escape \"%{invalid_digits}\"")));
-        };
-        bytes.push(byte);
-        rest = escape.get(2..).unwrap_or_default();
-    }
-    bytes.extend(rest.bytes().map(plus_to_space));
-    Ok(text(bytes))
-}
-
-const fn plus_to_space(byte: u8) -> u8 {
-    if byte == b'+' { b' ' } else { byte }
+    query_unescape(&encoded).map(text).map_err(|error| bad_argument(0, error.to_string()))
 }
