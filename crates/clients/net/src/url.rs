@@ -5,7 +5,8 @@ use std::borrow::Cow;
 use std::fmt;
 use std::str::FromStr;
 
-use ::url::{Url, form_urlencoded};
+use ::url::Url;
+use percent_encoding::percent_decode_str;
 
 /// An absolute URL with a supported scheme, and its original text.
 #[derive(Clone, PartialEq, Eq)]
@@ -184,9 +185,7 @@ syntax::impl_text_value!(ProxyUrl);
 
 /// Percent-decodes the userinfo of a URL.
 pub(crate) fn decode_userinfo(text: &str) -> String {
-    // Escape `+`, `&` and `=`, which are special to the form decoder but literal in userinfo.
-    let escaped = text.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    form_urlencoded::parse(escaped.as_bytes()).next().map_or_else(String::new, |(name, _)| name.into_owned())
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use http::{HeaderMap, Method, Response, StatusCode, Uri, header};
+use percent_encoding::{AsciiSet, percent_encode};
 use url::Url;
 
 use crate::error::{Step, StepError};
@@ -56,9 +57,8 @@ pub(crate) fn next_request<B>(
 
 /// Converts a `Location` value to text. As in Go, a value that is not UTF-8 is percent-encoded byte by byte.
 fn location_text(location: &[u8]) -> Cow<'_, str> {
-    let escaped =
-        |byte: &u8| if byte.is_ascii() { char::from(*byte).to_string() } else { format!("%{byte:02X}") };
-    std::str::from_utf8(location).map_or_else(|_| location.iter().map(escaped).collect(), Cow::Borrowed)
+    std::str::from_utf8(location)
+        .map_or_else(|_| percent_encode(location, &AsciiSet::EMPTY).into(), Cow::Borrowed)
 }
 
 /// Whether credentials for `original` may be sent to `next`. As in Go and Prometheus (3.13), they go to the

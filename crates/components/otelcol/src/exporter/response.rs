@@ -11,6 +11,7 @@ use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use delivery::{Outcome, RejectedRows, Response};
 use http::HeaderMap;
 use otlp::PartialSuccess;
+use percent_encoding::percent_decode_str;
 use proto::wire::{Reader, Value};
 use sink::HttpResponse;
 
@@ -105,7 +106,7 @@ pub fn grpc(raw_response: &HttpResponse) -> Response {
         _ => (500, ""),
     };
     let message = raw_response.headers.get("grpc-message").and_then(|value| value.to_str().ok());
-    let message = percent_decode(message.unwrap_or_default());
+    let message = percent_decode_str(message.unwrap_or_default()).decode_utf8_lossy();
     let colon = if message.is_empty() { "" } else { ": " };
     Response {
         outcome: delivery::classify(status, &message),
@@ -126,19 +127,6 @@ fn decompress(raw_response: &HttpResponse) -> Option<Vec<u8>> {
     let (message, encoding) = net::grpc::message(&raw_response.headers, &raw_response.body).ok()?;
     let decompressed = encoding.decompress(&message, MAX_DECOMPRESSED).ok()?;
     Some(decompressed.into_owned())
-}
-
-/// Decodes a percent-encoded gRPC status message.
-fn percent_decode(text: &str) -> String {
-    let mut out = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let [byte, tail @ ..] = rest {
-        let code = if *byte == b'%' { tail.get(..2) } else { None };
-        let code = code.and_then(|code| u8::from_str_radix(std::str::from_utf8(code).ok()?, 16).ok());
-        out.push(code.unwrap_or(*byte));
-        rest = if code.is_some() { &tail[2..] } else { tail };
-    }
-    String::from_utf8_lossy(&out).into_owned()
 }
 
 /// Returns the rejected item count and error message of the `Export…PartialSuccess` in an

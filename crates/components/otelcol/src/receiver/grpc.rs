@@ -5,6 +5,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 use http::{HeaderMap, HeaderValue, Response, header};
 use net::server::{Reply, ReplyBody};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use proto::write;
 
 /// A gRPC status code.
@@ -52,7 +53,7 @@ fn build_reply(code: Code, message: &str, response: &[u8]) -> Reply {
     let mut status = HeaderMap::new();
     status.insert("grpc-status", HeaderValue::from(code as u16));
     if !message.is_empty() {
-        let encoded = HeaderValue::from_str(&percent_encode(message));
+        let encoded = HeaderValue::try_from(utf8_percent_encode(message, MESSAGE_ESCAPES).to_string());
         status.extend(encoded.map(|text| (GRPC_MESSAGE, text)));
     }
     if code == Code::Unavailable {
@@ -74,13 +75,8 @@ fn build_reply(code: Code, message: &str, response: &[u8]) -> Reply {
 const GRPC_MESSAGE: http::HeaderName = http::HeaderName::from_static("grpc-message");
 const GRPC_STATUS_DETAILS: http::HeaderName = http::HeaderName::from_static("grpc-status-details-bin");
 
-fn percent_encode(message: &str) -> String {
-    let escape = |byte: u8| match byte {
-        b' '..=b'~' if byte != b'%' => char::from(byte).to_string(),
-        _ => format!("%{byte:02X}"),
-    };
-    message.bytes().map(escape).collect()
-}
+/// The ASCII characters that are escaped in `grpc-message`.
+const MESSAGE_ESCAPES: &AsciiSet = &CONTROLS.add(b'%');
 
 /// Encodes a `google.rpc.Status` with a `RetryInfo` for the `grpc-status-details-bin` header.
 fn retry_details(message: &str) -> String {
