@@ -1,5 +1,8 @@
 //! Functions that test or convert the type of a value.
 
+use std::net::IpAddr;
+
+use ipnet::IpNet;
 use otlp::Value;
 
 use super::ParameterType::{
@@ -214,51 +217,33 @@ fn is_in_cidr<'v>(
     arguments: &'v Arguments,
     eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
-    let Ok(address) = arguments.text(0, eval_context)?.parse::<std::net::IpAddr>() else {
+    let Ok(address) = arguments.text(0, eval_context)?.parse::<IpAddr>() else {
         return Ok(Datum::from_bool(false));
     };
     for network in arguments.values(1, eval_context) {
-        if is_in_network(address.to_canonical(), &network?.into_text()?)? {
+        if parse_network(&network?.into_text()?)?.contains(&address.to_canonical()) {
             return Ok(Datum::from_bool(true));
         }
     }
     Ok(Datum::from_bool(false))
 }
 
-fn is_in_network(address: std::net::IpAddr, network: &str) -> Result<bool, String> {
-    use std::net::IpAddr::{V4, V6};
-    let invalid_network = || {
-        format!(
-            "{network:.60?} is not a CIDR network such as \"10.0.0.0/8\"",
-            network = model::Truncated(&network)
-        )
-    };
-    let (base, len) = network.split_once('/').ok_or_else(invalid_network)?;
-    let base: std::net::IpAddr = base.parse().map_err(|_| invalid_network())?;
-    let max_len = if base.is_ipv4() { 32 } else { 128 };
-    let len = len.parse::<u32>().ok().filter(|bits| *bits <= max_len && !len.starts_with('+'));
-    let len = len.ok_or_else(invalid_network)?;
+fn parse_network(text: &str) -> Result<IpNet, String> {
+    let network: IpNet = text.parse().map_err(|_| {
+        format!("{:.60?} is not a CIDR network such as \"10.0.0.0/8\"", model::Truncated(&text))
+    })?;
+
     // An IPv4-mapped network contains IPv4 addresses.
-    let (base, len) = match base.to_canonical() {
-        mapped @ V4(_) if len >= 96 => (mapped, len - 96),
-        _ => (base, len),
-    };
-    Ok(match (address, base) {
-        (V4(address), V4(base)) => {
-            (address.to_bits() ^ base.to_bits()).checked_shr(32 - len).unwrap_or(0) == 0
-        }
-        (V6(address), V6(base)) => {
-            (address.to_bits() ^ base.to_bits()).checked_shr(128 - len).unwrap_or(0) == 0
-        }
-        _ => false,
+    Ok(match (network.addr().to_canonical(), network.prefix_len().checked_sub(96)) {
+        (address @ IpAddr::V4(_), Some(len)) => IpNet::new(address, len).unwrap_or(network),
+        _ => network,
     })
 }
 
 /// Validates the constant entries of the network list.
 fn check_networks(arguments: &Arguments) -> Result<(), String> {
-    let probe = std::net::IpAddr::from([0, 0, 0, 0]);
     arguments.constants(1).try_for_each(|datum| match datum {
-        Datum::Plain(Value::Text(text)) => is_in_network(probe, text).map(drop),
+        Datum::Plain(Value::Text(text)) => parse_network(text).map(drop),
         _ => Ok(()),
     })
 }

@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use ipnet::IpNet;
 use url::Host;
 
 /// The hosts that bypass the proxy.
@@ -13,8 +14,7 @@ pub(super) struct NoProxy {
 /// One entry of the list. An entry with a port matches only that port.
 enum Rule {
     All,
-    /// A network address and its prefix length.
-    Network(IpAddr, u8),
+    Network(IpNet),
     Address(IpAddr, Option<u16>),
     /// A suffix such as `.example.org`, and whether `example.org` itself matches.
     Domain {
@@ -50,11 +50,8 @@ impl Rule {
         if entry == "*" {
             return Some(Self::All);
         }
-        if let Some((address, prefix_len)) = entry.split_once('/')
-            && let (Ok(address), Ok(prefix_len)) = (address.parse::<IpAddr>(), prefix_len.parse::<u8>())
-            && prefix_len <= if address.is_ipv4() { 32 } else { 128 }
-        {
-            return Some(Self::Network(address, prefix_len));
+        if let Ok(network) = entry.parse() {
+            return Some(Self::Network(network));
         }
         let (host, port) = split_port(entry);
         if host.is_empty() {
@@ -73,9 +70,7 @@ impl Rule {
         let port_matches = |expected: &Option<u16>| expected.is_none_or(|expected| expected == port);
         match self {
             Self::All => true,
-            Self::Network(network, prefix_len) => {
-                address.is_some_and(|address| is_in_network(address, *network, *prefix_len))
-            }
+            Self::Network(network) => address.is_some_and(|address| network.contains(&address)),
             Self::Address(expected, expected_port) => {
                 address == Some(*expected) && port_matches(expected_port)
             }
@@ -96,19 +91,6 @@ fn split_port(entry: &str) -> (&str, Option<u16>) {
         (Ok(port), Some(host)) => (host, Some(port)),
         (Ok(port), None) if !host.contains(':') => (host, Some(port)),
         _ => (entry, None),
-    }
-}
-
-fn is_in_network(address: IpAddr, network: IpAddr, prefix_len: u8) -> bool {
-    // A prefix length of 0 shifts by the full width, which must yield 0.
-    match (address, network) {
-        (IpAddr::V4(a), IpAddr::V4(n)) => {
-            (a.to_bits() ^ n.to_bits()).checked_shr(32 - u32::from(prefix_len)).unwrap_or(0) == 0
-        }
-        (IpAddr::V6(a), IpAddr::V6(n)) => {
-            (a.to_bits() ^ n.to_bits()).checked_shr(128 - u32::from(prefix_len)).unwrap_or(0) == 0
-        }
-        _ => false,
     }
 }
 
