@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use http::{Response, StatusCode, header};
+use http::{Response, StatusCode};
 use net::{ClassifiedError, ErrorKind, ResponseBody, Step};
 use serde::Deserialize;
 
@@ -84,11 +84,10 @@ pub fn permission_hint(resource: Resource, namespace: &str, verbs: &[&str]) -> S
 /// Converts an error response into an error.
 pub(crate) async fn error_from_response(response: Response<ResponseBody>) -> RequestError {
     let status = response.status();
-    let retry_after =
-        response.headers().get(header::RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    let retry_after = net::retry_after(response.headers());
     // A proxy's error page is not a Status, in which case the status code is enough.
     let body = read_json::<Status>(response, MAX_ERROR_BODY).await.unwrap_or_default();
-    RequestError { retry_after: retry_after.map(Duration::from_secs), ..body.into_error(status.as_u16()) }
+    RequestError { retry_after, ..body.into_error(status.as_u16()) }
 }
 
 /// The API server's error object.

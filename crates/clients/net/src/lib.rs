@@ -46,7 +46,7 @@ pub use client::connect::{is_host_allowed, restrict_to_loopback};
 pub use client::connection::ResponseBody;
 pub use client::dialer::{BoxedStream, Dialer, TlsInfo};
 pub use client::echo::mask_request_secrets;
-pub use client::fetch::{BufferedResponse, FetchError};
+pub use client::fetch::{BufferedResponse, FetchError, retry_after};
 pub use client::headers::sensitive;
 pub use client::internal::{InternalAddress, InternalConnections, InternalHandler};
 pub use client::lifetime::WRITER_CONNECTION_AGE;

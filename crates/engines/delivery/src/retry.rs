@@ -1,20 +1,14 @@
-//! Parses the `Retry-After` header.
+//! Limits the delay that a receiver requests with `Retry-After`.
 
 use std::time::{Duration, SystemTime};
 
 /// The upper bound for `Retry-After`. A queue would overflow during longer delays.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
-/// Parses a `Retry-After` value, either seconds or an HTTP date (RFC 9110, 10.2.3). Returns `None` if it is
-/// invalid.
+/// Returns the delay in a `Retry-After` value, up to five minutes, or `None` if the value is invalid.
 #[must_use]
 pub fn retry_after(text: &str, now: SystemTime) -> Option<Duration> {
-    let text = text.trim();
-    let wait = match text.parse::<u64>() {
-        Ok(seconds) => Duration::from_secs(seconds),
-        Err(_) => httpdate::parse_http_date(text).ok()?.duration_since(now).unwrap_or_default(),
-    };
-    Some(wait.min(MAX_RETRY_AFTER))
+    pacing::parse_retry_after(text, now).map(|delay| delay.min(MAX_RETRY_AFTER))
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Sends one API request and buffers its response. Shared by the discoveries and exporters that use HTTP.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use error_kind::{ClassifiedError, ErrorKind};
@@ -37,7 +37,7 @@ pub enum FetchError {
         status: StatusCode,
         /// The beginning of the response body.
         body_excerpt: String,
-        /// The delay that a `Retry-After` header requests in seconds.
+        /// The delay that a `Retry-After` header requests.
         retry_after: Option<Duration>,
     },
     /// No complete response was received.
@@ -96,8 +96,10 @@ impl Client {
     }
 }
 
-fn retry_after(headers: &HeaderMap) -> Option<Duration> {
-    headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok().map(Duration::from_secs)
+/// Returns the delay that the `Retry-After` header of a response requests. The caller must limit it.
+#[must_use]
+pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    pacing::parse_retry_after(headers.get(RETRY_AFTER)?.to_str().ok()?, SystemTime::now())
 }
 
 /// Returns the beginning of a body as a single line.
@@ -109,4 +111,19 @@ fn excerpt(body: &[u8]) -> String {
         text.push('…');
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retry_after_may_be_seconds_or_a_date() {
+        let delay = |value: &str| retry_after(&HeaderMap::from_iter([(RETRY_AFTER, value.parse().unwrap())]));
+
+        assert_eq!(delay("600"), Some(Duration::from_secs(600)));
+        assert_eq!(delay("Sun, 06 Nov 1994 08:49:37 GMT"), Some(Duration::ZERO));
+        assert!(delay("Fri, 31 Dec 9999 23:59:59 GMT") > Some(Duration::from_secs(600)));
+        assert_eq!(delay("soon"), None);
+    }
 }
