@@ -1,203 +1,165 @@
-//! Reads the fields of an X.509 certificate (RFC 5280 §4.1) that Go checks and webpki does not expose.
+//! The properties of an X.509 certificate (RFC 5280 §4.1) that Go checks and webpki does not expose.
 
 use std::ops::RangeInclusive;
 
 use jiff::Timestamp;
-use jiff::civil::DateTime;
-use jiff::tz::Offset;
-
-use super::der::{
-    BIT_STRING, BOOLEAN, Der, INTEGER, OBJECT_IDENTIFIER, OCTET_STRING, SEQUENCE, UTC_TIME, VERSION, sequence,
+use x509_parser::asn1_rs::{Any, Oid, Sequence, ToDer as _};
+use x509_parser::oid_registry::{
+    OID_X509_EXT_BASIC_CONSTRAINTS, OID_X509_EXT_CERTIFICATE_POLICIES, OID_X509_EXT_EXTENDED_KEY_USAGE,
+    OID_X509_EXT_KEY_USAGE, OID_X509_EXT_NAME_CONSTRAINTS, OID_X509_EXT_POLICY_CONSTRAINTS,
+    OID_X509_EXT_SUBJECT_ALT_NAME,
 };
+use x509_parser::prelude::{ASN1Time, FromDer as _, X509Certificate, X509Version};
 
-/// The `[3]` tag of the extensions.
-const EXTENSIONS: u8 = 0xa3;
+use super::chains::Purpose;
+
 /// The encoded version field of X.509 version 3.
-const VERSION_3: &[u8] = &[VERSION, 3, INTEGER, 1, 2];
-/// The `keyCertSign` bit in the first byte of a key usage.
-const KEY_CERT_SIGN: u8 = 0x04;
+const VERSION_3: &[u8] = &[0xa0, 3, 2, 1, 2];
+/// An encoded `BOOLEAN` that is true.
+const TRUE: &[u8] = &[1, 1, 0xff];
 
-/// An encoded object identifier.
-pub(super) type Oid = &'static [u8];
-
-const KEY_USAGE: Oid = &[0x55, 0x1d, 15];
-const ALTERNATIVE_NAMES: Oid = &[0x55, 0x1d, 17];
-const BASIC_CONSTRAINTS: Oid = &[0x55, 0x1d, 19];
-const NAME_CONSTRAINTS: Oid = &[0x55, 0x1d, 30];
-const POLICIES: Oid = &[0x55, 0x1d, 32];
-const POLICY_CONSTRAINTS: Oid = &[0x55, 0x1d, 36];
-const EXTENDED_KEY_USAGE: Oid = &[0x55, 0x1d, 37];
-const ANY_PURPOSE: Oid = &[0x55, 0x1d, 37, 0];
 /// The extensions that may be marked as critical.
-const SUPPORTED_EXTENSIONS: [Oid; 6] =
-    [KEY_USAGE, ALTERNATIVE_NAMES, BASIC_CONSTRAINTS, NAME_CONSTRAINTS, POLICIES, EXTENDED_KEY_USAGE];
+const SUPPORTED_EXTENSIONS: [Oid<'static>; 6] = [
+    OID_X509_EXT_KEY_USAGE,
+    OID_X509_EXT_SUBJECT_ALT_NAME,
+    OID_X509_EXT_BASIC_CONSTRAINTS,
+    OID_X509_EXT_NAME_CONSTRAINTS,
+    OID_X509_EXT_CERTIFICATE_POLICIES,
+    OID_X509_EXT_EXTENDED_KEY_USAGE,
+];
 
-/// A parsed certificate whose signature has not been verified.
-pub(super) struct Certificate<'a> {
-    /// The encoded `TBSCertificate`, which the issuer has signed.
-    pub(super) signed_part: &'a [u8],
-    /// The encoded signature algorithm and signature.
-    pub(super) signature: &'a [u8],
-    pub(super) validity: RangeInclusive<Timestamp>,
-    /// The content of `signed_part`.
-    fields: &'a [u8],
-    is_version_1: bool,
-    serial: &'a [u8],
-    subject: &'a [u8],
-    public_key: &'a [u8],
-    extensions: Vec<Extension<'a>>,
+/// Returns the complete `SubjectPublicKeyInfo` of a certificate of any X.509 version.
+pub(super) fn public_key(certificate: &[u8]) -> Option<&[u8]> {
+    let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
+    Some(parsed.tbs_certificate.subject_pki.raw)
 }
 
-struct Extension<'a> {
-    id: &'a [u8],
-    is_critical: bool,
-    value: &'a [u8],
+/// A parsed certificate whose signature has not been verified.
+pub(super) struct Certificate<'a>(X509Certificate<'a>);
+
+/// A copy of a certificate as webpki requires a leaf: in version 3, and without the CA flag. Its signature is
+/// still that of the original.
+pub(super) struct LeafCopy {
+    pub(super) encoded: Vec<u8>,
+    pub(super) signed_part: Vec<u8>,
 }
 
 impl<'a> Certificate<'a> {
     /// Parses a certificate, or returns `None` if it is malformed.
     pub(super) fn parse(encoded: &'a [u8]) -> Option<Self> {
-        let mut input = Der(encoded);
-        let mut parts = Der(input.next(SEQUENCE)?);
-        let (_, fields, signed_part) = parts.next_any().filter(|(tag, ..)| *tag == SEQUENCE)?;
-
-        let mut reader = Der(fields);
-        let is_version_1 = reader.optional(VERSION).is_none();
-        let serial = reader.next(INTEGER)?;
-        let _algorithm = reader.next(SEQUENCE)?;
-        let _issuer = reader.next(SEQUENCE)?;
-        let mut times = Der(reader.next(SEQUENCE)?);
-        let validity = read_time(&mut times)?..=read_time(&mut times)?;
-        let subject = reader.next(SEQUENCE)?;
-        let public_key = reader.next(SEQUENCE)?;
-        let extensions = match reader.optional(EXTENSIONS) {
-            Some(_) if is_version_1 => return None,
-            Some(list) => read_extensions(list)?,
-            None => Vec::new(),
+        let (rest, parsed) = X509Certificate::from_der(encoded).ok()?;
+        let has_valid_extensions = match parsed.version() {
+            X509Version::V1 => parsed.extensions().is_empty(),
+            _ => parsed.extensions_map().is_ok(),
         };
 
-        let signature = parts.0;
-        let certificate = Self {
-            signed_part,
-            signature,
-            validity,
-            fields,
-            is_version_1,
-            serial,
-            subject,
-            public_key,
-            extensions,
-        };
-        (input.0.is_empty() && reader.0.is_empty()).then_some(certificate)
+        (rest.is_empty() && has_valid_extensions).then_some(Self(parsed))
     }
 
-    /// Returns the signed part as webpki requires it of a leaf: in version 3, and without the CA flag.
-    pub(super) fn signed_part_as_leaf(&self) -> Vec<u8> {
-        if self.is_version_1 {
-            return sequence(&[VERSION_3, self.fields]);
+    /// Returns the encoded `TBSCertificate`, which the issuer has signed.
+    pub(super) fn signed_part(&self) -> &[u8] {
+        self.0.tbs_certificate.as_ref()
+    }
+
+    /// Returns the copy for webpki, or `None` if the certificate is malformed.
+    pub(super) fn leaf_copy(&self) -> Option<LeafCopy> {
+        let original = self.signed_part();
+        let mut signed_part = original.to_vec();
+
+        if self.is_version_1() {
+            signed_part = sequence(&[VERSION_3, content(original)?])?;
+        } else if let Some(flag) = self.ca_flag() {
+            signed_part[original.element_offset(flag)?] = 0;
         }
 
-        let mut signed_part = self.signed_part.to_vec();
-        if let Some(flag) = self.ca_flag() {
-            signed_part[flag.as_ptr().addr() - self.signed_part.as_ptr().addr()] = 0;
-        }
-        signed_part
+        let signature = content(self.0.as_raw())?.strip_prefix(original)?;
+        Some(LeafCopy { encoded: sequence(&[&signed_part, signature])?, signed_part })
+    }
+
+    pub(super) fn validity(&self) -> RangeInclusive<Timestamp> {
+        // The last second of 9999, which means that a certificate never expires, exceeds a timestamp.
+        let convert = |time: ASN1Time| Timestamp::from_second(time.timestamp()).unwrap_or(Timestamp::MAX);
+
+        convert(self.0.validity.not_before)..=convert(self.0.validity.not_after)
     }
 
     /// Whether the certificate may sign others.
     pub(super) fn is_issuer(&self) -> bool {
-        let allows_signing = self.extension(KEY_USAGE).is_none_or(
-            |usage| matches!(Der(usage).next(BIT_STRING), Some([_, bits, ..]) if bits & KEY_CERT_SIGN != 0),
-        );
+        let allows_signing =
+            self.0.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
 
-        allows_signing && (self.is_version_1 || self.ca_flag().is_some())
+        allows_signing && (self.is_version_1() || (self.0.is_ca() && self.ca_flag().is_some()))
     }
 
     /// Whether this many intermediates may be between the certificate and a leaf.
     pub(super) fn allows_intermediates(&self, count: usize) -> bool {
-        let Some(mut constraints) = self.sequence_extension(BASIC_CONSTRAINTS) else { return true };
-        constraints.optional(BOOLEAN);
+        let constraints = self.0.basic_constraints().ok().flatten();
 
-        // A limit of several bytes exceeds the length of any chain.
-        !matches!(constraints.optional(INTEGER), Some([limit]) if count > usize::from(*limit))
+        constraints.and_then(|it| it.value.path_len_constraint).is_none_or(|limit| count <= limit as usize)
     }
 
     /// Whether the extended key usage, if there is one, includes a purpose.
-    pub(super) fn allows_purpose(&self, purpose: Oid) -> bool {
-        let Some(mut listed) = self.sequence_extension(EXTENDED_KEY_USAGE) else { return true };
+    pub(super) fn allows_purpose(&self, purpose: Purpose) -> bool {
+        let Ok(usage) = self.0.extended_key_usage() else { return false };
 
-        std::iter::from_fn(|| listed.next(OBJECT_IDENTIFIER)).any(|id| id == purpose || id == ANY_PURPOSE)
+        usage.is_none_or(|usage| match purpose {
+            Purpose::Server => usage.value.any || usage.value.server_auth,
+            Purpose::Client => usage.value.any || usage.value.client_auth,
+        })
     }
 
     /// Whether an extension restricts the chain in a way that is not verified.
     pub(super) fn has_unsupported_extension(&self) -> bool {
-        let supported: &[&[u8]] = &SUPPORTED_EXTENSIONS;
-
-        self.extensions.iter().any(|extension| {
-            extension.id == POLICY_CONSTRAINTS
-                || (extension.is_critical && !supported.contains(&extension.id))
+        self.0.iter_extensions().any(|extension| {
+            extension.oid == OID_X509_EXT_POLICY_CONSTRAINTS
+                || (extension.critical && !SUPPORTED_EXTENSIONS.contains(&extension.oid))
         })
     }
 
     pub(super) fn has_negative_serial(&self) -> bool {
-        self.serial.first().is_some_and(|byte| byte & 0x80 != 0)
+        self.0.raw_serial().first().is_some_and(|byte| byte & 0x80 != 0)
     }
 
     /// Whether both certificates have the same subject, key and alternative names.
     pub(super) fn has_identity_of(&self, other: &Self) -> bool {
-        self.subject == other.subject
-            && self.public_key == other.public_key
-            && self.extension(ALTERNATIVE_NAMES) == other.extension(ALTERNATIVE_NAMES)
+        let names = &OID_X509_EXT_SUBJECT_ALT_NAME;
+
+        self.0.subject.as_raw() == other.0.subject.as_raw()
+            && self.0.subject_pki.raw == other.0.subject_pki.raw
+            && self.extension(names) == other.extension(names)
     }
 
-    /// Returns the byte of the CA flag within `signed_part`, if the flag is set.
-    fn ca_flag(&self) -> Option<&'a [u8]> {
-        self.sequence_extension(BASIC_CONSTRAINTS)?.optional(BOOLEAN).filter(|flag| matches!(flag, [0xff]))
+    fn is_version_1(&self) -> bool {
+        self.0.version() == X509Version::V1
     }
 
-    fn extension(&self, id: Oid) -> Option<&'a [u8]> {
-        self.extensions.iter().find(|extension| extension.id == id).map(|extension| extension.value)
+    /// Returns the byte of the CA flag within the signed part, if the flag is set.
+    fn ca_flag(&self) -> Option<&u8> {
+        let constraints = content(self.extension(&OID_X509_EXT_BASIC_CONSTRAINTS)?)?;
+
+        constraints.get(..TRUE.len()).filter(|flag| *flag == TRUE)?.last()
     }
 
-    /// Returns the elements of an extension. A malformed one has none.
-    fn sequence_extension(&self, id: Oid) -> Option<Der<'a>> {
-        self.extension(id).map(|value| Der(Der(value).next(SEQUENCE).unwrap_or_default()))
+    fn extension(&self, id: &Oid<'_>) -> Option<&'a [u8]> {
+        Some(self.0.get_extension_unique(id).ok()??.value)
     }
 }
 
-fn read_extensions(encoded: &[u8]) -> Option<Vec<Extension<'_>>> {
-    let mut list = Der(Der(encoded).next(SEQUENCE)?);
-    let mut extensions = Vec::new();
-
-    while !list.0.is_empty() {
-        let mut fields = Der(list.next(SEQUENCE)?);
-        let id = fields.next(OBJECT_IDENTIFIER)?;
-        let is_critical = !matches!(fields.optional(BOOLEAN), None | Some([0]));
-        extensions.push(Extension { id, is_critical, value: fields.next(OCTET_STRING)? });
-    }
-
-    extensions.sort_by_key(|extension| extension.id);
-    let is_unique = extensions.windows(2).all(|pair| pair[0].id != pair[1].id);
-    is_unique.then_some(extensions)
+/// Returns a DER element without its tag and length.
+fn content(element: &[u8]) -> Option<&[u8]> {
+    Some(Any::from_der(element).ok()?.1.data)
 }
 
-fn read_time(reader: &mut Der<'_>) -> Option<Timestamp> {
-    let (tag, digits, _) = reader.next_any()?;
-    let century = match (tag, digits.first()?) {
-        (UTC_TIME, b'5'..=b'9') => "19",
-        (UTC_TIME, _) => "20",
-        _ => "",
-    };
-    let time = DateTime::strptime("%Y%m%d%H%M%SZ", [century.as_bytes(), digits].concat()).ok()?;
-
-    // The last second of 9999, which means that a certificate never expires, exceeds a timestamp.
-    Some(Offset::UTC.to_timestamp(time).unwrap_or(Timestamp::MAX))
+/// Encodes a sequence whose content is the concatenation of `parts`.
+fn sequence(parts: &[&[u8]]) -> Option<Vec<u8>> {
+    Sequence::new(parts.concat().into()).to_der_vec().ok()
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
     use proptest::sample::Index;
+    use rcgen::PublicKeyData as _;
 
     use super::*;
 
@@ -215,10 +177,22 @@ mod tests {
         let encoded = ca_certificate();
         let certificate = Certificate::parse(&encoded).unwrap();
 
-        assert_eq!(certificate.validity.start().to_string(), "1950-01-02T00:00:00Z");
-        assert_eq!(*certificate.validity.end(), Timestamp::MAX);
+        assert_eq!(certificate.validity().start().to_string(), "1950-01-02T00:00:00Z");
+        assert_eq!(*certificate.validity().end(), Timestamp::MAX);
         assert!(certificate.is_issuer() && certificate.allows_intermediates(1));
         assert!(!certificate.allows_intermediates(2));
+    }
+
+    #[test]
+    fn finds_certificate_public_key() {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let certificate =
+            rcgen::CertificateParams::new(vec!["x".to_owned()]).unwrap().self_signed(&key).unwrap();
+
+        assert_eq!(public_key(certificate.der()), Some(&*key.subject_public_key_info()));
+        for length in 0..certificate.der().len() {
+            assert_eq!(public_key(&certificate.der()[..length]), None);
+        }
     }
 
     proptest! {
@@ -227,9 +201,8 @@ mod tests {
             let mut encoded = ca_certificate();
             *position.get_mut(&mut encoded) = byte;
 
-            if let Some(certificate) = Certificate::parse(&encoded) {
-                let leaf = sequence(&[&certificate.signed_part_as_leaf(), certificate.signature]);
-                prop_assert!(!Certificate::parse(&leaf).unwrap().is_issuer());
+            if let Some(leaf) = Certificate::parse(&encoded).and_then(|parsed| parsed.leaf_copy()) {
+                prop_assert!(!Certificate::parse(&leaf.encoded).unwrap().is_issuer());
             }
         }
     }

@@ -13,8 +13,7 @@ use rustls_pki_types::{
 };
 use webpki::{EndEntityCert, KeyUsage, VerifiedPath, anchor_from_trusted_cert};
 
-use super::certificate::{Certificate, Oid};
-use super::der::sequence;
+use super::certificate::Certificate;
 use super::provider::{Algorithm, go_algorithms};
 
 /// The certificates from a leaf to a root, including both.
@@ -29,7 +28,7 @@ pub(crate) enum Purpose {
 
 impl Purpose {
     /// Returns the identifier of the extended key usage.
-    pub(super) const fn oid(self) -> Oid {
+    const fn oid(self) -> &'static [u8] {
         match self {
             Self::Server => &[0x2b, 6, 1, 5, 5, 7, 3, 1],
             Self::Client => &[0x2b, 6, 1, 5, 5, 7, 3, 2],
@@ -58,11 +57,12 @@ pub(super) fn build_chains(
     }
 
     let parsed = Certificate::parse(&leaf).ok_or(CertificateError::BadEncoding)?;
-    let copy = parsed.signed_part_as_leaf();
-    let encoded_copy = CertificateDer::from(sequence(&[&copy, parsed.signature]));
+    let copy = parsed.leaf_copy().ok_or(CertificateError::BadEncoding)?;
+    let encoded_copy = CertificateDer::from(copy.encoded);
     let end_entity = EndEntityCert::try_from(&encoded_copy).map_err(to_certificate_error)?;
 
-    let wrap = |algorithm| OriginalLeafAlgorithm { algorithm, copy: &copy, original: parsed.signed_part };
+    let original = parsed.signed_part();
+    let wrap = |algorithm| OriginalLeafAlgorithm { algorithm, copy: &copy.signed_part, original };
     let wrapped: Vec<_> = go_algorithms().map(wrap).collect();
     let algorithms: Vec<_> = wrapped.iter().map(|it| it as &dyn SignatureVerificationAlgorithm).collect();
 

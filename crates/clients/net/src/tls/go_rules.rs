@@ -74,13 +74,13 @@ fn check_chain(chain: &[CertificateDer<'_>], peer: PeerCertificates<'_>) -> Resu
 
 fn check_certificate(certificate: &Certificate<'_>, peer: PeerCertificates<'_>) -> Result<(), Violation> {
     let now = to_timestamp(peer.now);
-    let validity = &certificate.validity;
+    let validity = certificate.validity();
 
     if now < *validity.start() {
         Err(Violation::NotYetValid(*validity.start()))
     } else if now > *validity.end() {
         Err(Violation::Expired(*validity.end()))
-    } else if !certificate.allows_purpose(peer.purpose.oid()) {
+    } else if !certificate.allows_purpose(peer.purpose) {
         Err(Violation::Purpose)
     } else if certificate.has_unsupported_extension() {
         Err(Violation::Extension)

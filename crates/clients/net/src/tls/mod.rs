@@ -4,7 +4,6 @@
 
 mod certificate;
 pub(crate) mod chains;
-mod der;
 mod explain;
 pub(crate) mod go_rules;
 pub(crate) mod mutual;

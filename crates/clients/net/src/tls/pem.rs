@@ -10,7 +10,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls_pki_types::pem::{PemObject, SectionKind};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::der::{KeyFormat, key_format, public_key};
+use super::certificate::public_key;
 use super::provider;
 use crate::error::ConfigError;
 use crate::file;
@@ -96,12 +96,9 @@ impl<'a> Pem<'a> {
                 false => "contains no PEM private key",
             }));
         };
-        match key_format(&key) {
-            Some(KeyFormat::Pkcs8) => Ok(PrivateKeyDer::Pkcs8(key.into())),
-            Some(KeyFormat::Pkcs1) => Ok(PrivateKeyDer::Pkcs1(key.into())),
-            Some(KeyFormat::Sec1) => Ok(PrivateKeyDer::Sec1(key.into())),
-            None => Err(self.error("contains a malformed private key")),
-        }
+
+        // The format is detected from the content because the PEM label may be wrong, which Go tolerates.
+        PrivateKeyDer::try_from(key).map_err(|_| self.error("contains a malformed private key"))
     }
 
     /// Combines this certificate chain with its key. Unlike rustls' constructor, this accepts X.509 version 1

@@ -11,7 +11,7 @@ use rustls_pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, Unix
 use webpki::{EndEntityCert, RawPublicKeyEntity};
 
 use super::chains::{PeerCertificates, Purpose};
-use super::{der, go_rules};
+use super::{certificate, go_rules};
 
 /// Trusted certificates.
 #[derive(Debug)]
@@ -186,7 +186,7 @@ pub(crate) fn verify_tls13_with_key(
 }
 
 fn public_key<'a>(cert: &'a CertificateDer<'_>) -> Result<SubjectPublicKeyInfoDer<'a>, rustls::Error> {
-    Ok(der::public_key(cert).ok_or(CertificateError::BadEncoding)?.into())
+    Ok(certificate::public_key(cert).ok_or(CertificateError::BadEncoding)?.into())
 }
 
 /// The verifier for `insecure_skip_verify`, which accepts any parsable certificate. Handshake signatures are
