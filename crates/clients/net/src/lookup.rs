@@ -6,6 +6,10 @@
 //! - It does not search for names with at least `ndots` dots, and ignores a `search` line above 255 bytes.
 //! - It discards the A records if the AAAA query fails.
 //! - It queries all name servers in parallel, and accepts the first `NXDOMAIN`.
+//!
+//! hickory cannot replace the system resolver. It does not try the next name server after a timeout or an
+//! error response, and it prefers a search domain to the hosts file. It also does not sort addresses by their
+//! routes, or map the zone of an IPv6 address to an interface.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -66,6 +70,9 @@ async fn lookup_with(config: ResolverConfig, mut options: ResolverOpts, host: &s
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
+    use hickory_resolver::Hosts;
     use hickory_resolver::config::{ConnectionConfig, NameServerConfig};
     use hickory_resolver::proto::op::{Message, ResponseCode};
     use hickory_resolver::proto::rr::rdata::A;
@@ -73,6 +80,9 @@ mod tests {
     use tokio::net::UdpSocket;
 
     use super::*;
+
+    /// The number of a mock server that responds to every query with `SERVFAIL`.
+    const BROKEN: u8 = 0;
 
     /// Starts a name server that resolves `app.ns.found.test` to 192.0.2.`number` and fails its AAAA query.
     async fn mock_server(number: u8) -> NameServerConfig {
@@ -88,10 +98,10 @@ mod tests {
                 response.add_query(query.clone());
                 let name = query.name().to_ascii().to_lowercase();
                 let exists = name == "app.ns.found.test.";
-                if exists && query.query_type() == RecordType::A {
+                if exists && number != BROKEN && query.query_type() == RecordType::A {
                     let data = RData::A(A::new(192, 0, 2, number));
                     response.add_answers([Record::from_rdata(query.name().clone(), 60, data)]);
-                } else if exists || name.ends_with(".failing.test.") {
+                } else if exists || number == BROKEN || name.ends_with(".failing.test.") {
                     response.metadata.response_code = ResponseCode::ServFail;
                 } else if !name.ends_with(".empty.test.") {
                     response.metadata.response_code = ResponseCode::NXDomain;
@@ -99,6 +109,10 @@ mod tests {
                 socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
             }
         });
+        server_at(address)
+    }
+
+    fn server_at(address: SocketAddr) -> NameServerConfig {
         let mut connection = ConnectionConfig::udp();
         connection.port = address.port();
         NameServerConfig::new(address.ip(), true, vec![connection])
@@ -124,5 +138,35 @@ mod tests {
     #[tokio::test]
     async fn unknown_names_have_no_addresses() {
         assert_eq!(resolve(&["empty.test.", "found.test."], 5, "other").await, None);
+    }
+
+    /// If this test or the next fails after an update, reconsider using hickory alone with musl.
+    #[tokio::test]
+    async fn hickory_alone_does_not_try_the_next_name_server() {
+        let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+
+        for first in [mock_server(BROKEN).await, server_at(silent.local_addr().unwrap())] {
+            let config = ResolverConfig::from_parts(None, Vec::new(), vec![first, mock_server(2).await]);
+            let mut options = ResolverOpts::default();
+            options.timeout = Duration::from_millis(100);
+
+            assert_eq!(lookup_with(config, options, "app.ns.found.test.").await, None);
+        }
+    }
+
+    #[tokio::test]
+    async fn hickory_alone_prefers_a_search_domain_to_the_hosts_file() {
+        let search = vec![Name::from_ascii("ns.found.test.").unwrap()];
+        let config = ResolverConfig::from_parts(None, search, vec![mock_server(1).await]);
+        let mut resolver = dns::resolver(config, ResolverOpts::default(), Sources::NameServers).unwrap();
+
+        let mut hosts = Hosts::default();
+        hosts.read_hosts_conf(&b"192.0.2.9 app other"[..]).unwrap();
+        resolver.set_hosts(Arc::new(hosts));
+
+        for (host, number) in [("other", 9), ("app", 1)] {
+            let addresses: Vec<_> = resolver.lookup_ip(host).await.unwrap().iter().collect();
+            assert_eq!(addresses, [IpAddr::from([192, 0, 2, number])], "{host}");
+        }
     }
 }

@@ -202,6 +202,17 @@ async fn http_probe_follows_redirects() {
 }
 
 #[tokio::test]
+async fn last_modified_may_have_a_wrong_weekday_or_an_early_year() {
+    let address = mock_http_server(&[
+        "HTTP/1.1 200 OK\r\ncontent-length: 0\r\nlast-modified: Mon, 31 Dec 1969 23:59:00 GMT\r\n\r\n",
+    ])
+    .await;
+    let page = probe_metrics("http_2xx", &address).await;
+
+    assert_eq!(value(&page, "probe_http_last_modified_timestamp_seconds"), Some(-60.0), "{page}");
+}
+
+#[tokio::test]
 async fn bad_or_missing_response_fails_probe_but_not_scrape() {
     let address = mock_http_server(&["HTTP/1.1 200 OK\r\ncontent-length: 3\r\n\r\nbye"]).await;
     let page = probe_metrics("page", &address).await;

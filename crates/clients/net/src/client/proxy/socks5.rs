@@ -1,5 +1,8 @@
 //! SOCKS 5 (RFC 1928) with password authentication (RFC 1929). As in Go's client, the proxy resolves host
 //! names for both `socks5` and `socks5h`.
+//!
+//! With a password, Go also offers to connect without one. The connector of `hyper-util` does not, so it fails
+//! with a proxy that needs no authentication.
 
 use std::net::IpAddr;
 

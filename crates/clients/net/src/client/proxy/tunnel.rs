@@ -1,4 +1,6 @@
 //! Opens a tunnel through an HTTP proxy with CONNECT (RFC 9110 §9.3.6).
+//!
+//! The connector of `hyper-util` discards the status of a rejection, and fails on heads that Go accepts.
 
 use error_kind::{ClassifiedError, ErrorKind};
 use http::HeaderMap;
@@ -127,6 +129,28 @@ mod tests {
                 .1
                 .contains("User-Agent: collector/")
         );
+    }
+
+    #[tokio::test]
+    async fn accepts_a_head_with_extra_spaces() {
+        let response = b"HTTP/1.1  200 OK\r\nProxy-Agent : x\r\n\r\n";
+
+        assert_eq!(connect_via_mock(response, "http://proxy", &HeaderMap::new()).await.0, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn rejection_keeps_its_status_and_kind() {
+        let route = Route::parse(&"http://proxy".parse().unwrap()).unwrap();
+
+        for (status, kind) in
+            [("403 Forbidden", ErrorKind::Forbidden), ("429 Slow Down", ErrorKind::RateLimited)]
+        {
+            let (mut io, mut proxy) = tokio::io::duplex(64 << 10);
+            proxy.write_all(format!("HTTP/1.1 {status}\r\n\r\n").as_bytes()).await.unwrap();
+
+            let result = connect(&mut io, &route, &HeaderMap::new(), "h", 443).await;
+            assert_eq!(result, Err(kind.error(format!("CONNECT request failed: HTTP/1.1 {status}"))));
+        }
     }
 
     #[tokio::test]

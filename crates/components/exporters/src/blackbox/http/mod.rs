@@ -275,7 +275,8 @@ fn referer(previous: &Uri, next: &Uri) -> Option<HeaderValue> {
     HeaderValue::from_str(&format!("{scheme}://{host}{}", previous.path_and_query()?)).ok()
 }
 
-/// Parses the three date formats of HTTP (RFC 9110, 5.6.7) to Unix time. The weekday is not checked.
+/// Parses the three date formats of HTTP (RFC 9110, 5.6.7) to Unix time. As in Go, and unlike in
+/// `httpdate`, the weekday is not checked and the year may be before 1970.
 fn parse_date(text: &str) -> Option<i64> {
     let date = text.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
     let formats = ["%d %b %Y %H:%M:%S GMT", "%d-%b-%y %H:%M:%S GMT", "%b %d %H:%M:%S %Y"];
