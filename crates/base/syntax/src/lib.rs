@@ -130,7 +130,7 @@ pub use convert::{
     go_duration, parse_duration, text_from_value,
 };
 pub use diagnostics::{Diagnostic, Diagnostics, Severity, Sources};
-pub use encoding::{EncodingError, decode_text};
+pub use encoding::{EncodingError, decode_text, read_text};
 pub use error_kind::Mistake;
 pub use eval::{Budget, eval};
 pub use fix::{Edit, Fix};

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::diagnostics::{Diagnostic, Diagnostics};
-use crate::encoding::{EncodingError, decode_keeping_bom};
+use crate::encoding::{EncodingError, decode_text};
 use crate::foreign::ForeignFormat;
 use crate::position::{Position, Span};
 
@@ -14,19 +14,26 @@ pub const MAX_SOURCE_BYTES: usize = 64 * 1024 * 1024;
 
 /// Decodes a file as source text in UTF-8, or in UTF-16 with a byte-order mark.
 ///
+/// UTF-8 is returned unchanged, because the hash of a configuration and `fmt` depend on the exact content.
+/// The lexer skips its byte-order mark.
+///
 /// # Errors
 /// Returns an error if the file is larger than [`MAX_SOURCE_BYTES`] or is not valid in its encoding.
 pub fn source_from_bytes<'a>(file_name: &str, bytes: &'a [u8]) -> Result<Cow<'a, str>, Diagnostics> {
     let file: Arc<str> = file_name.into();
     check_length(&file, bytes.len())?;
-    decode_keeping_bom(bytes).map_err(|error| {
+
+    let valid_bytes = match str::from_utf8(bytes) {
+        Ok(text) => return Ok(Cow::Borrowed(text)),
+        Err(error) => error.valid_up_to(),
+    };
+    decode_text(bytes).map_err(|error| {
         let (position, message) = match error {
-            EncodingError::Utf8(_) if bytes.contains(&0) => {
+            EncodingError::Utf8 if bytes.contains(&0) => {
                 (Position::default(), ForeignFormat::Binary.message())
             }
-            EncodingError::Utf8(offset) => (position_at(bytes, offset), "illegal UTF-8 encoding"),
+            EncodingError::Utf8 => (position_at(bytes, valid_bytes), "illegal UTF-8 encoding"),
             EncodingError::Utf16 => (Position::default(), "illegal UTF-16 encoding"),
-            EncodingError::Utf32 => (Position::default(), "the file is encoded in UTF-32"),
         };
         let is_text = message != ForeignFormat::Binary.message();
         let error = Diagnostic::error(&file, Span::new(position, position), message);

@@ -155,12 +155,8 @@ impl<'a> JsonParser<'a> {
 
     /// Parses and removes the complete groups in the buffer.
     fn parse_buffer(&mut self, end: BodyEnd) -> Result<(), String> {
-        if self.state == State::Start {
-            // UTF-16 without a byte-order mark has a zero in the second byte.
-            let is_list = self.buffer.trim_ascii_start().starts_with(b"[") && self.buffer.get(1) != Some(&0);
-            if !is_list {
-                self.state = State::Unstreamed;
-            }
+        if self.state == State::Start && !self.buffer.trim_ascii_start().starts_with(b"[") {
+            self.state = State::Unstreamed;
         }
         if self.state == State::Unstreamed {
             return Ok(());
@@ -298,7 +294,8 @@ mod tests {
                 assert_eq!(streamed, from_json(text.as_bytes(), META), "{text}");
             }
         }
-        let utf16: Vec<u8> = list([1]).encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let utf16: Vec<u8> =
+            format!("\u{feff}{}", list([1])).encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(
             parse(&utf16, 7, Arc::default()).map(|document| document.targets),
             from_json(&utf16, META)
