@@ -173,8 +173,7 @@ impl Test {
 /// A file's text, and its tests.
 fn read_test_file(path: &Path) -> Result<(String, Vec<TestCase>)> {
     let name = path.display().to_string();
-    let bytes = std::fs::read(path).with_context(|| name.clone())?;
-    let text = syntax::decode_text(&bytes).with_context(|| name.clone())?.into_owned();
+    let text = syntax::read_text(path).with_context(|| name.clone())?;
     let cases = case::read(&name, &text).map_err(anyhow::Error::msg)?;
     Ok((text, cases))
 }

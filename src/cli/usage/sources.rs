@@ -100,8 +100,7 @@ fn cannot_read(path: &Path) -> String {
 }
 
 pub(super) fn read_text(path: &Path) -> Result<String> {
-    let bytes = fs::read(path).with_context(|| cannot_read(path))?;
-    Ok(syntax::decode_text(&bytes).map_err(Error::msg).with_context(|| cannot_read(path))?.into_owned())
+    syntax::read_text(path).with_context(|| cannot_read(path))
 }
 
 /// Returns the files at or below a path, except hidden ones. A directory with several links is listed once.

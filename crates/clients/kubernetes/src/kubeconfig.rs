@@ -112,8 +112,7 @@ fn parse_file(path: &Path) -> Result<Kubeconfig, ClassifiedError> {
     if metadata.len() > MAX_FILE {
         return Err(format!("the file is larger than {MAX_FILE} bytes; check the path").into());
     }
-    let content = std::fs::read(path).map_err(net::classified)?;
-    let text = syntax::decode_text(&content).map_err(|error| format!("the file {error}"))?;
+    let text = syntax::read_text(path).map_err(net::classified)?;
     if text.trim().is_empty() {
         return Ok(Kubeconfig::default());
     }

@@ -53,9 +53,7 @@ fn read_file(path: PathBuf, remaining: &mut u64) -> Option<Neighbor> {
     let mut bytes = Vec::new();
     file.take(length).read_to_end(&mut bytes).ok()?;
 
-    // An editor does not count the byte order mark of a file that it opens.
-    let content = syntax::source_from_bytes("", &bytes).ok()?;
-    let text = Text::new(content.trim_start_matches('\u{feff}').to_owned());
+    let text = Text::new(syntax::decode_text(&bytes).ok()?.into_owned());
     let (file, _) = syntax::parse("", text.as_str());
 
     let uri = url::Url::from_file_path(&path).ok()?.as_str().parse().ok()?;

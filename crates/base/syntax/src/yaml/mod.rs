@@ -83,6 +83,14 @@ mod tests {
     }
 
     #[test]
+    fn byte_order_mark_of_an_inline_text_is_skipped() {
+        let expected = Ok(Some(Map::from([("a".to_owned(), "b".to_owned())])));
+
+        assert_eq!(from_yaml("\u{feff}a: b\r\n"), expected);
+        assert_eq!(from_yaml_config("\u{feff}a: b\r\nc:\r\n", &[]), expected);
+    }
+
+    #[test]
     fn errors_report_line_and_column() {
         let error = |text| from_yaml::<Map>(text).unwrap_err();
         assert_eq!(error("a: 1\na: 2"), "line 2, column 1: duplicate key a; remove one of them");

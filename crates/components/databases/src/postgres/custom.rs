@@ -80,11 +80,11 @@ impl CustomQueries {
 
     /// Reads and parses the file. On failure, reports the error and returns `None`.
     pub async fn load(&self, out: &mut Families) -> Option<LoadedQueries> {
-        let read = tokio::fs::read_to_string(&self.path).await.map_err(net::classified);
-        let hash = read.as_ref().map(|text| HEXLOWER.encode(&Sha256::digest(text))).unwrap_or_default();
-        let parsed = read.and_then(|text| {
-            let text = text.trim_start_matches('\u{feff}');
-            let queries = syntax::from_yaml_config::<BTreeMap<String, Query>>(text, &[])?;
+        let read = tokio::fs::read(&self.path).await.map_err(net::classified);
+        let hash = read.as_ref().map(|bytes| HEXLOWER.encode(&Sha256::digest(bytes))).unwrap_or_default();
+        let parsed = read.and_then(|bytes| {
+            let text = syntax::decode_text(&bytes).map_err(|error| format!("the file {error}"))?;
+            let queries = syntax::from_yaml_config::<BTreeMap<String, Query>>(&text, &[])?;
             Ok(queries.unwrap_or_default())
         });
         let failed = f64::from(u8::from(parsed.is_err()));

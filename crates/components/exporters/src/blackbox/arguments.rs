@@ -68,7 +68,7 @@ impl Arguments {
         if self.config_file.is_empty() {
             return Config::parse(self.inline_config().unwrap_or_default());
         }
-        let inline_config = std::fs::read_to_string(&self.config_file);
+        let inline_config = syntax::read_text(&self.config_file);
         let inline_config = inline_config.map_err(|error| {
             net::classified(error).context(format_args!("config_file {}", self.config_file))
         })?;

@@ -291,6 +291,21 @@ fn keys_without_a_value_are_accepted() {
 }
 
 #[test]
+fn config_with_a_byte_order_mark_is_accepted() {
+    let text = "\u{feff}modules:\r\n  a:\r\n    prober: http\r\n";
+    assert!(Config::parse(text).unwrap().modules.contains_key("a"));
+
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let source = format!("config_file = `{}`", file.path().display());
+    for saved in [Vec::from(text), text.encode_utf16().flat_map(u16::to_le_bytes).collect()] {
+        std::fs::write(&file, saved).unwrap();
+
+        let arguments: Arguments = syntax::decode_str(&source, &Scope::new()).unwrap();
+        assert!(arguments.load_modules().unwrap().modules.contains_key("a"));
+    }
+}
+
+#[test]
 fn inline_config_is_secret() {
     use syntax::Block as _;
     let source = "config = `modules: {a: {prober: http, http: {bearer_token: hunter2}}}`";

@@ -374,15 +374,13 @@ impl Redis {
         if !self.address.password.is_empty() {
             return Ok((self.address.user.clone(), self.address.password.clone()));
         }
-        let read =
-            |path: &str| std::fs::read_to_string(path).map_err(|error| net::classified(error).context(path));
         let password = if !arguments.redis_password_file.is_empty() {
             net::secret_from_file(&arguments.redis_password_file)?.expose().to_owned()
         } else if !arguments.redis_password_map_file.is_empty() {
             let path = &arguments.redis_password_map_file;
+            let text = syntax::read_text(path).map_err(|error| net::classified(error).context(path))?;
             let map: BTreeMap<String, String> =
-                serde_json::from_str(read(path)?.trim_start_matches('\u{feff}'))
-                    .map_err(|error| format!("{path}: {error}"))?;
+                serde_json::from_str(&text).map_err(|error| format!("{path}: {error}"))?;
             self.password_map_keys().find_map(|name| map.get(&name).cloned()).unwrap_or_default()
         } else {
             arguments.redis_password.expose().to_owned()

@@ -27,7 +27,6 @@ pub struct Config {
 
 impl Config {
     pub fn parse(text: &str) -> Result<Self, String> {
-        let text = text.trim_start_matches('\u{feff}');
         let config: Option<Self> = syntax::from_yaml_config(text, &[])
             .map_err(|error| format!("invalid snmp_exporter config: {error}"))?;
         let config = config.unwrap_or_default();

@@ -117,7 +117,7 @@ impl Arguments {
         } else {
             let with_path =
                 |error: &dyn std::fmt::Display| format!("config_file {}: {error}", self.config_file);
-            let text = std::fs::read_to_string(&self.config_file)
+            let text = syntax::read_text(&self.config_file)
                 .map_err(|error| net::classify(&error).error(with_path(&error)))?;
             Config::parse(&text).map_err(|error| with_path(&error))?
         };

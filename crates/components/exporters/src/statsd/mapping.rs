@@ -128,7 +128,6 @@ pub struct Mappings {
 
 impl Mappings {
     pub fn parse(text: &str, cache_size: usize) -> Result<Self, String> {
-        let text = text.trim_start_matches('\u{feff}');
         let config: Config = syntax::from_yaml_config(text, &[])?.unwrap_or_default();
         let rules = config.mappings.iter().map(|rule_config| {
             Rule::new(rule_config, &config.defaults)

@@ -150,7 +150,7 @@ impl Exporter for Statsd {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let path = &arguments.mapping_config_path;
-        let text = if path.is_empty() { Ok(String::new()) } else { std::fs::read_to_string(path) };
+        let text = if path.is_empty() { Ok(String::new()) } else { syntax::read_text(path) };
         let text = text
             .map_err(|error| net::classified(error).context(format_args!("mapping_config_path: {path}")))?;
         let mappings = Mappings::parse(&text, arguments.cache_size)

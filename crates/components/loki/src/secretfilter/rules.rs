@@ -1,7 +1,6 @@
 //! Secret detection rules in gitleaks format (README of version 8.30, "Configuration"). Settings for paths
 //! and commits do not apply to log lines.
 
-use std::fs;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::OnceLock;
@@ -167,8 +166,8 @@ fn parse_table(table: &str) -> Result<Vec<RuleConfig>, String> {
 
 fn read(path: &Path, depth: usize) -> Result<GitleaksConfig, ClassifiedError> {
     let with_context = |error: String| format!("{}: {error}", path.display());
-    let text = fs::read_to_string(path).map_err(|error| net::classified(error).context(path.display()))?;
-    let mut file: GitleaksConfig = parse(text.trim_start_matches('\u{feff}')).map_err(with_context)?;
+    let text = syntax::read_text(path).map_err(|error| net::classified(error).context(path.display()))?;
+    let mut file: GitleaksConfig = parse(&text).map_err(with_context)?;
     let base = match &file.extend {
         _ if depth >= MAX_DEPTH => None,
         extend if extend.use_default => Some(builtin()?),

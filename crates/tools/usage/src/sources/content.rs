@@ -47,7 +47,11 @@ impl<'a> Content<'a> {
     }
 
     fn of_text(text: &'a str) -> Self {
-        if text.starts_with(SOPS_PREFIX) { Self::Opaque } else { Self::Text(Cow::Borrowed(text)) }
+        if text.starts_with(SOPS_PREFIX) {
+            Self::Opaque
+        } else {
+            Self::Text(Cow::Borrowed(without_bom(text)))
+        }
     }
 
     /// Decodes Base64, which may have line breaks.
@@ -63,6 +67,11 @@ impl<'a> Content<'a> {
             Err(_) => Self::Opaque,
         }
     }
+}
+
+/// Removes the byte-order mark that a file keeps when it is embedded as a string.
+pub(super) fn without_bom(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}')
 }
 
 /// Whether cloud-init decodes a field of an object as Base64.

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use serde_json::Value;
 
-use super::content::{CONTENT, Content};
+use super::content::{CONTENT, Content, without_bom};
 use super::context::Context;
 use super::file_detection::{FileName, is_listed_query_file, may_have_queries};
 use super::{entries, items};
@@ -48,7 +48,8 @@ pub(super) fn files<'a>(object: &'a Value, context: &Context) -> Result<Vec<File
 
     // Charts accept additional manifests as a list of strings.
     for (name, list) in entries(object) {
-        for text in items(list).iter().filter_map(Value::as_str).filter(|text| is_listed_query_file(text)) {
+        let texts = items(list).iter().filter_map(Value::as_str).map(without_bom);
+        for text in texts.filter(|text| is_listed_query_file(text)) {
             let origin = format!("{} > {name}", context.query.origin);
             files.push(File { origin, text: Cow::Borrowed(text) });
         }

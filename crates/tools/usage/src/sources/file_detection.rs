@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 use regex::Regex;
 use serde_json::Value;
 
-use super::content::{CONTENT, Content, is_base64_field};
+use super::content::{CONTENT, Content, is_base64_field, without_bom};
 use super::{entries, is_service_graph, items, keda_query, malformed, parse};
 use crate::variables::pattern;
 
@@ -37,7 +37,7 @@ static SOURCE_KEY: LazyLock<Regex> = LazyLock::new(|| {
 });
 /// A key that only the top level of a dashboard or of a library panel has.
 static DASHBOARD_KEY: LazyLock<Regex> = LazyLock::new(|| {
-    pattern(r#"(?m)^\x{feff}?["']?(?:panels|templating|variables|elements|annotations|model)["']?:"#)
+    pattern(r#"(?m)^["']?(?:panels|templating|variables|elements|annotations|model)["']?:"#)
 });
 /// The start of a URL or an absolute path that has parameters.
 static LINK: LazyLock<Regex> = LazyLock::new(|| pattern(r"^(?:https?://|/\w)\S*\?"));
@@ -87,7 +87,7 @@ pub(super) fn may_have_queries(name: FileName<'_>, content: &Content<'_>) -> boo
 /// Whether the text of a field is a dashboard, a rule file or an autoscaler. The caller reports an error if
 /// such a text is malformed, so a key that other texts also have is not sufficient.
 fn is_query_file(name: FileName<'_>, text: &str) -> bool {
-    let is_json = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
+    let is_json = text.trim_start().starts_with('{');
     if is_json && DASHBOARD_PART.is_match(text) {
         return true;
     }
@@ -146,7 +146,7 @@ fn has_source_structure(name: FileName<'_>, text: &str) -> bool {
 
 /// Whether a text is valid JSON except that it ends early. Templates and comments cause other errors.
 fn is_truncated_json(text: &str) -> bool {
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text = text.trim();
 
     text.starts_with(['{', '[']) && serde_json::from_str::<Value>(text).is_err_and(|error| error.is_eof())
 }
@@ -162,8 +162,10 @@ fn parses_up_to_first_query(text: &str) -> bool {
 
 /// Whether a value has queries at any depth, including in the files of a manifest.
 fn contains_queries(value: &Value) -> bool {
-    let in_item = |item: &Value| item.as_str().map_or_else(|| contains_queries(item), is_listed_query_file);
-    let in_field = |(key, field): (&String, &Value)| match field.as_str() {
+    let in_item = |item: &Value| {
+        item.as_str().map(without_bom).map_or_else(|| contains_queries(item), is_listed_query_file)
+    };
+    let in_field = |(key, field): (&String, &Value)| match field.as_str().map(without_bom) {
         Some(text) if is_base64_field(value, key) => {
             may_have_queries(FileName::of_field(value, key), &Content::of_field(value, key, text))
         }

@@ -68,9 +68,7 @@ pub(super) fn is_source(name: FileName<'_>, text: &str) -> bool {
 }
 
 fn without_ignored_lines(text: &str) -> String {
-    let lines = text.trim_start_matches('\u{feff}').split_inclusive('\n');
-
-    lines
+    text.split_inclusive('\n')
         .filter(|line| !IGNORED_LINE_STARTS.iter().any(|start| line.trim_start().starts_with(start)))
         .collect()
 }

@@ -212,7 +212,6 @@ impl Sources {
 
 /// Returns the documents of a JSON or YAML text.
 fn parse(origin: &str, text: &str) -> Result<Vec<Value>, String> {
-    let text = text.trim_start_matches('\u{feff}');
     let documents: Result<Vec<Value>, String> = match serde_json::from_str(text) {
         Ok(document) => Ok(vec![document]),
         Err(error) if origin.ends_with(".json") => Err(error.to_string()),

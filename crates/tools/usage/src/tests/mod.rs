@@ -118,7 +118,9 @@ fn queries_are_found_in_every_wrapper() {
     let template = "{{ with printf \"app_total{pod='%s'}\" .Labels.pod | query }}{{ end }}";
 
     for document in [
-        format!("\u{feff}{:#}", json!({"dashboard": bare})).replace('\n', "\r\n"),
+        format!("{:#}", json!({"dashboard": bare})).replace('\n', "\r\n"),
+        json!({"kind": "ConfigMap", "data": {"a.json": format!("\u{feff}{bare}")}}).to_string(),
+        json!({"extraObjects": [format!("\u{feff}{bare}")]}).to_string(),
         format!("kind: Service\n---\nkind: ConfigMap\nmetadata: {{}}\ndata:\n  a.json: |\n    {bare}\n"),
         "kind: PrometheusRule\r\nspec:\r\n  groups:\r\n  - rules:\r\n    - {record: r, expr: app_total}\r\n".to_owned(),
         json!({"groups": [{"rules": [{"type": "alerting", "query": "up", "annotations": {"a": template}}]}]}).to_string(),

@@ -25,7 +25,6 @@ pub struct Config {
 
 impl Config {
     pub fn parse(text: &str) -> Result<Self, ClassifiedError> {
-        let text = text.trim_start_matches('\u{feff}');
         let config: Option<Self> = syntax::from_yaml_config(text, &["headers"])
             .map_err(|error| format!("invalid blackbox_exporter config: {error}"))?;
         let config = config.unwrap_or_default();
