@@ -3,8 +3,13 @@
 
 mod nulls;
 
-use serde::de::DeserializeOwned;
-use serde_saphyr::{Error, Options, UserMessageFormatter, read_with_options};
+use serde::de::{Deserialize as _, DeserializeOwned};
+use serde_saphyr::{
+    Error, NonFiniteFloatPolicy, Options, UserMessageFormatter, read_with_options,
+    with_deserializer_from_str_with_options,
+};
+
+use self::nulls::Lookahead;
 
 /// Parses the first document. Returns `None` if it is empty.
 ///
@@ -15,22 +20,35 @@ pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
 }
 
 /// Like [`from_yaml`], for a configuration that a Go program defines. Go's decoders accept a key without a
-/// value for any type. Here such a key has its default, except in the mappings named by `string_maps`, where
-/// its value is the empty string.
+/// value for any type. Here such a key is omitted, so that it has its default. In the mappings named by
+/// `kept_in`, its value is an empty string or mapping instead.
 ///
 /// # Errors
 /// As for [`from_yaml`].
-pub fn from_yaml_config<T: DeserializeOwned>(text: &str, string_maps: &[&str]) -> Result<Option<T>, String> {
-    from_yaml(text).or_else(|error| match nulls::resolve(text, string_maps) {
-        Some(resolved) => from_yaml(&resolved),
-        None => Err(error),
-    })
+pub fn from_yaml_config<T: DeserializeOwned>(text: &str, kept_in: &[&str]) -> Result<Option<T>, String> {
+    let untyped_options = serde_saphyr::options! { with_snippet: false, non_finite_float_policy: NonFiniteFloatPolicy::AsString };
+    let Some(untyped) = with_options(text, untyped_options)? else { return Ok(None) };
+    let lookahead = Lookahead::new(&untyped, kept_in);
+
+    // The library goes on to reject further documents, which matters only if the first one has no result.
+    let mut first = None;
+    let options = without_size_limits(serde_saphyr::options! { with_snippet: false });
+    let outcome = with_deserializer_from_str_with_options(text, options, |document| {
+        Option::deserialize(lookahead.adapt(document)).map(|config| first = config)
+    });
+    match outcome {
+        Err(error) if first.is_none() => Err(describe_error(&error)),
+        _ => Ok(first),
+    }
 }
 
-pub(crate) fn with_options<T: DeserializeOwned>(
-    text: &str,
-    mut options: Options,
-) -> Result<Option<T>, String> {
+pub(crate) fn with_options<T: DeserializeOwned>(text: &str, options: Options) -> Result<Option<T>, String> {
+    let mut rest = text.as_bytes();
+    let first = read_with_options::<_, T>(&mut rest, without_size_limits(options)).next();
+    first.transpose().map_err(|error| describe_error(&error))
+}
+
+fn without_size_limits(mut options: Options) -> Options {
     // The library's default limits suit small files: they reject about 20,000 target groups, or 100 groups
     // that share their labels through an anchor. Callers limit the size of the text, and `alias_limits`
     // limits alias expansion.
@@ -41,9 +59,7 @@ pub(crate) fn with_options<T: DeserializeOwned>(
         max_merge_keys: usize::MAX,
         enforce_alias_anchor_ratio: false,
     };
-    let mut rest = text.as_bytes();
-    let first = read_with_options::<_, T>(&mut rest, options).next();
-    first.transpose().map_err(|error| describe_error(&error))
+    options
 }
 
 fn describe_error(error: &Error) -> String {
@@ -135,6 +151,49 @@ mod tests {
         let empty = Map::from([("a".to_owned(), String::new()), ("b".to_owned(), String::new())]);
         assert_eq!([&read[0]["headers"], &read[1]["headers"]], [&empty, &empty]);
         assert_eq!(read[0]["other"].keys().collect::<Vec<_>>(), ["b"]);
+    }
+
+    #[derive(Debug, PartialEq, serde::Deserialize)]
+    #[serde(default, deny_unknown_fields)]
+    struct Module {
+        retries: u8,
+        token: String,
+        limit: Option<f64>,
+    }
+
+    impl Default for Module {
+        fn default() -> Self {
+            Self { retries: 3, token: String::new(), limit: None }
+        }
+    }
+
+    #[test]
+    fn key_without_a_value_resets_a_merged_value() {
+        let text =
+            "- &base {retries: 1, token: 1.10, limit: .inf}\n- <<: *base\n  retries:\n  token:\n---\n[";
+        let read = from_yaml_config::<Vec<Module>>(text, &[]).unwrap().unwrap();
+
+        let limit = Some(f64::INFINITY);
+        assert_eq!(read[0], Module { retries: 1, token: "1.10".to_owned(), limit });
+        assert_eq!(read[1], Module { limit, ..Module::default() });
+    }
+
+    #[test]
+    fn named_mapping_keeps_an_empty_struct_beside_other_keys_without_a_value() {
+        let text = "modules:\n  a:\n  b:\n    retries:\n";
+        let read = from_yaml_config::<BTreeMap<String, BTreeMap<String, Module>>>(text, &["modules"]);
+
+        let expected = ["a", "b"].map(|name| (name.to_owned(), Module::default()));
+        assert_eq!(read.unwrap().unwrap()["modules"], BTreeMap::from(expected));
+    }
+
+    #[test]
+    fn invalid_fields_are_reported_with_their_line() {
+        for field in ["retry: 1", "retries: x", "retries: [1]", "token: {a: b}", "limit: {}"] {
+            let text = format!("- {{}}\n- # Second.\n  {field}\n- token:\n");
+            let error = from_yaml_config::<Vec<Module>>(&text, &[]).unwrap_err();
+            assert!(error.contains("line 3"), "{field}: {error}");
+        }
     }
 
     #[test]

@@ -1,103 +1,179 @@
-//! Rewrites YAML keys that have no value. The deserializer rejects null for strings, numbers and booleans and
-//! has no option to accept it, so the text is edited instead. Line numbers do not change.
+//! A serde adapter that omits the entries whose value is null, so that their fields get their defaults.
+//!
+//! A field is committed as soon as serde reads its key, which is before the value is known. The adapter
+//! therefore looks ahead in an untyped copy of the document. That copy cannot be deserialized instead: it has
+//! no line numbers, and has turned text such as `1.10` into numbers.
 
-use std::borrow::Cow;
-use std::ops::Range;
+use std::fmt;
 
-use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, IntoDeserializer, MapAccess, SeqAccess,
+    Visitor,
+};
+use serde_json::Value;
 
-/// A sequence or mapping whose end has not been parsed yet.
-enum Collection<'a> {
-    Sequence,
-    Mapping {
-        is_string_map: bool,
-        /// The key whose value comes next.
-        key: Option<Key<'a>>,
-    },
+/// The part of the untyped document that is being deserialized.
+#[derive(Clone, Copy)]
+pub(super) struct Lookahead<'a> {
+    value: &'a Value,
+    /// The keys of the mappings whose null entries are kept.
+    kept_in: &'a [&'a str],
+    /// Whether `value` is such a mapping.
+    keeps_nulls: bool,
 }
 
-#[derive(Default)]
-struct Key<'a> {
-    name: Cow<'a, str>,
-    /// `None` if the key is not a simple scalar.
-    range: Option<Range<usize>>,
+impl<'a> Lookahead<'a> {
+    pub(super) const fn new(document: &'a Value, kept_in: &'a [&'a str]) -> Self {
+        Self { value: document, kept_in, keeps_nulls: false }
+    }
+
+    /// Adapts a deserializer, or one of the objects that serde passes to or from it.
+    pub(super) const fn adapt<T>(self, inner: T) -> WithoutNulls<'a, T> {
+        WithoutNulls { inner, lookahead: self }
+    }
+
+    fn entry(self, key: &str) -> Self {
+        Self { value: &self.value[key], keeps_nulls: self.kept_in.contains(&key), ..self }
+    }
+
+    fn item(self, index: usize) -> Self {
+        Self { value: &self.value[index], keeps_nulls: false, ..self }
+    }
+
+    fn omits(self, key: &str) -> bool {
+        // In `{a:b}` and `{a b}`, a typo has made a key of the whole entry, which must be reported.
+        !self.keeps_nulls && self.value[key].is_null() && !key.contains([':', ' '])
+    }
+
+    fn is_collection(self) -> bool {
+        self.value.is_object() || self.value.is_array()
+    }
 }
 
-/// Returns `yaml` without the entries whose value is null. In the mappings named by `string_maps`, null is
-/// replaced with `""` instead. Returns `None` if there is no such entry.
-pub(super) fn resolve(yaml: &str, string_maps: &[&str]) -> Option<String> {
-    let mut open = Vec::new();
-    let (mut resolved, mut copied_until) = (String::new(), 0);
-    for event in Parser::new_from_str(yaml) {
-        // The caller reports syntax errors when it parses the result.
-        let Ok((event, span)) = event else { break };
-        let (node, is_null) = match &event {
-            Event::DocumentEnd => break,
-            Event::MappingEnd | Event::SequenceEnd => {
-                open.pop();
-                continue;
-            }
-            Event::Scalar(text, style, 0, None) => {
-                let is_null = *style == ScalarStyle::Plain && NULLS.contains(&&**text);
-                (Key { name: text.clone(), range: span.byte_range() }, is_null)
-            }
-            Event::Scalar(..) | Event::Alias(_) | Event::MappingStart(..) | Event::SequenceStart(..) => {
-                (Key::default(), false)
-            }
-            _ => continue,
-        };
-        let mut starts_string_map = false;
-        if let Some(Collection::Mapping { is_string_map, key }) = open.last_mut() {
-            match key.take() {
-                None => *key = Some(node),
-                Some(Key { range: Some(key), .. }) if is_null => {
-                    let edit =
-                        edit(yaml, key, *is_string_map).filter(|(range, _)| range.start >= copied_until);
-                    if let Some((range, replacement)) = edit {
-                        resolved.push_str(&yaml[copied_until..range.start]);
-                        resolved.push_str(&replacement);
-                        copied_until = range.end;
-                    }
-                }
-                Some(key) => starts_string_map = string_maps.contains(&&*key.name),
-            }
+/// Wraps a deserializer, seed or visitor of a collection, or of a null that is kept.
+pub(super) struct WithoutNulls<'a, T> {
+    inner: T,
+    lookahead: Lookahead<'a>,
+}
+
+macro_rules! forward {
+    ($($method:ident($($argument:ident: $kind:ty),*))*) => {$(
+        fn $method<V: Visitor<'de>>(self, $($argument: $kind,)* visitor: V) -> Result<V::Value, D::Error> {
+            self.inner.$method($($argument,)* self.lookahead.adapt(visitor))
         }
-        match event {
-            Event::MappingStart(..) => {
-                open.push(Collection::Mapping { is_string_map: starts_string_map, key: None });
-            }
-            Event::SequenceStart(..) => open.push(Collection::Sequence),
-            _ => {}
+    )*};
+}
+
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithoutNulls<'_, D> {
+    type Error = D::Error;
+
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
+        if self.lookahead.value.is_null() {
+            self.inner.deserialize_ignored_any(IgnoredAny)?;
+            return visitor.visit_str("");
+        }
+        self.inner.deserialize_string(visitor)
+    }
+
+    forward! {
+        deserialize_any() deserialize_ignored_any() deserialize_option() deserialize_seq() deserialize_map()
+        deserialize_struct(name: &'static str, fields: &'static [&'static str])
+        deserialize_enum(name: &'static str, variants: &'static [&'static str])
+    }
+
+    serde::forward_to_deserialize_any! {
+        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str bytes byte_buf unit unit_struct newtype_struct
+        tuple tuple_struct identifier
+    }
+}
+
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for WithoutNulls<'_, S> {
+    type Value = S::Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<S::Value, D::Error> {
+        self.inner.deserialize(self.lookahead.adapt(deserializer))
+    }
+}
+
+impl<'de, V: Visitor<'de>> Visitor<'de> for WithoutNulls<'_, V> {
+    type Value = V::Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.inner.expecting(f)
+    }
+
+    fn visit_none<E: Error>(self) -> Result<V::Value, E> {
+        self.inner.visit_none()
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<V::Value, E> {
+        self.inner.visit_unit()
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<V::Value, D::Error> {
+        self.inner.visit_some(self.lookahead.adapt(deserializer))
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, data: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_enum(data)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_seq(Items { items, list: self.lookahead, index: 0 })
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, entries: A) -> Result<V::Value, A::Error> {
+        self.inner.visit_map(Entries { entries, mapping: self.lookahead, current: self.lookahead })
+    }
+}
+
+struct Items<'a, A> {
+    items: A,
+    list: Lookahead<'a>,
+    index: usize,
+}
+
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Items<'_, A> {
+    type Error = A::Error;
+
+    fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        let item = self.list.item(self.index);
+        self.index += 1;
+
+        if item.is_collection() {
+            self.items.next_element_seed(item.adapt(seed))
+        } else {
+            self.items.next_element_seed(seed)
         }
     }
-    (copied_until > 0).then(|| resolved + &yaml[copied_until..])
 }
 
-/// The spellings of null. The parser reports a missing value as `~`.
-const NULLS: [&str; 4] = ["~", "null", "Null", "NULL"];
+struct Entries<'a, A> {
+    entries: A,
+    mapping: Lookahead<'a>,
+    /// The value of the key that was read last.
+    current: Lookahead<'a>,
+}
 
-/// The range to replace and its replacement, for an entry with a null value. Returns `None` if no colon
-/// follows the key.
-fn edit(yaml: &str, key: Range<usize>, is_string_map: bool) -> Option<(Range<usize>, String)> {
-    let offset = |rest: &str| yaml.len() - rest.len();
-    let blank = |range: Range<usize>| -> String {
-        yaml[range]
-            .chars()
-            .map(|character| if matches!(character, '\r' | '\n') { character } else { ' ' })
-            .collect()
-    };
-    let after_colon = yaml.get(key.end..)?.trim_start_matches([' ', '\t']).strip_prefix(':')?;
-    // The next key can begin like a null, as `nullable` does.
-    let ends_scalar = |rest: &&str| {
-        rest.trim_start_matches([' ', '\t']).chars().next().is_none_or(|next| "\r\n,}#".contains(next))
-    };
-    let after_null = |null: &&str| after_colon.trim_start().strip_prefix(null).filter(ends_scalar);
-    let after_value = NULLS.iter().find_map(after_null).unwrap_or(after_colon);
-    if is_string_map {
-        let value = offset(after_colon)..offset(after_value);
-        return Some((value.clone(), format!(" \"\"{}", blank(value))));
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for Entries<'_, A> {
+    type Error = A::Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
+        while let Some(key) = self.entries.next_key::<String>()? {
+            if !self.mapping.omits(&key) {
+                self.current = self.mapping.entry(&key);
+                return seed.deserialize(key.into_deserializer()).map(Some);
+            }
+            self.entries.next_value::<IgnoredAny>()?;
+        }
+        Ok(None)
     }
-    // In a flow mapping, the comma is removed with its entry.
-    let end = offset(after_value.trim_start().strip_prefix(',').unwrap_or(after_value));
-    Some((key.start..end, blank(key.start..end)))
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
+        if self.current.is_collection() || self.mapping.keeps_nulls && self.current.value.is_null() {
+            self.entries.next_value_seed(self.current.adapt(seed))
+        } else {
+            self.entries.next_value_seed(seed)
+        }
+    }
 }

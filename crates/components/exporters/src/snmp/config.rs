@@ -27,7 +27,7 @@ pub struct Config {
 
 impl Config {
     pub fn parse(text: &str) -> Result<Self, String> {
-        let config: Option<Self> = syntax::from_yaml_config(text, &[])
+        let config: Option<Self> = syntax::from_yaml_config(text, &["auths", "modules"])
             .map_err(|error| format!("invalid snmp_exporter config: {error}"))?;
         let config = config.unwrap_or_default();
         for (name, auth) in &config.auths {

@@ -53,15 +53,15 @@ pub struct Module {
     pub prober: Prober,
     #[serde(default, deserialize_with = "duration")]
     pub timeout: Duration,
-    #[serde(default, deserialize_with = "null_as_default")]
+    #[serde(default)]
     pub http: Http,
-    #[serde(default, deserialize_with = "null_as_default")]
+    #[serde(default)]
     pub tcp: Tcp,
-    #[serde(default, deserialize_with = "null_as_default")]
+    #[serde(default)]
     pub icmp: Icmp,
-    #[serde(default, deserialize_with = "null_as_default")]
+    #[serde(default)]
     pub dns: Dns,
-    #[serde(default, deserialize_with = "null_as_default")]
+    #[serde(default)]
     pub grpc: Grpc,
 }
 
@@ -378,12 +378,6 @@ impl<'de> Deserialize<'de> for Pattern {
 }
 
 /// Deserializes a section that is present but empty as its default.
-fn null_as_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
-    deserializer: D,
-) -> Result<T, D::Error> {
-    Option::<T>::deserialize(deserializer).map(Option::unwrap_or_default)
-}
-
 fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
     let text = String::deserialize(deserializer)?;
     syntax::parse_duration(&text).map_err(de::Error::custom)
