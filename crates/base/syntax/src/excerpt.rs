@@ -4,6 +4,8 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt::{self, Write};
 
+use anstyle::{AnsiColor, Style};
+
 use crate::diagnostics::{Diagnostic, Diagnostics, Severity, Sources};
 use crate::lexer::BYTE_ORDER_MARK;
 use crate::mask::{mask_secret_attributes, masked};
@@ -54,13 +56,14 @@ fn write_diagnostic(
     excerpt: Option<&Excerpt<'_>>,
     color: bool,
 ) -> fmt::Result {
-    let (severity, code) = match diagnostic.severity {
-        Severity::Error => ("Error", 31),
-        Severity::Warning => ("Warning", 33),
-        Severity::Note => ("Note", 36),
+    let (severity, hue) = match diagnostic.severity {
+        Severity::Error => ("Error", AnsiColor::Red),
+        Severity::Warning => ("Warning", AnsiColor::Yellow),
+        Severity::Note => ("Note", AnsiColor::Cyan),
     };
     if color {
-        writeln!(out, "\u{1b}[{code};1m{severity}: \u{1b}[0m\u{1b}[1m{diagnostic}\u{1b}[0m")?;
+        let (label, bold) = (hue.on_default().bold(), Style::new().bold());
+        writeln!(out, "{label}{severity}: {label:#}{bold}{diagnostic}{bold:#}")?;
     } else {
         writeln!(out, "{severity}: {diagnostic}")?;
     }

@@ -40,6 +40,9 @@ pub fn nearest<'a>(pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Optio
     candidates.min().map(|(_, known)| format!("did you mean `{known}`?"))
 }
 
+/// The maximum length of names to compare. No name in the language is longer.
+const MAX_NAME_CHARS: usize = 100;
+
 /// Returns the edit distance between different names, if it is small enough for a misspelling.
 fn similarity(written: &str, known: &str) -> Option<usize> {
     if written.eq_ignore_ascii_case(known) {
@@ -48,55 +51,21 @@ fn similarity(written: &str, known: &str) -> Option<usize> {
 
     let length = written.chars().count();
     let limit = (length / 3).max(1);
-    if length.abs_diff(known.chars().count()) > limit {
+    if length > MAX_NAME_CHARS || length.abs_diff(known.chars().count()) > limit {
         return None;
     }
-    Some(distance(written, known)).filter(|distance| *distance <= limit)
-}
-
-/// The maximum length of names to compare. No name in the language is longer.
-const MAX_NAME_CHARS: usize = 100;
-
-/// Returns the edit distance, counting insertions, deletions, substitutions and adjacent transpositions.
-pub(crate) fn distance(a: &str, b: &str) -> usize {
-    let (a, b): (Vec<char>, Vec<char>) = (a.chars().collect(), b.chars().collect());
-    if a.len().max(b.len()) > MAX_NAME_CHARS {
-        return usize::MAX;
-    }
-    let mut second_last_row: Vec<usize> = Vec::new();
-    let mut previous_row: Vec<usize> = (0..=b.len()).collect();
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let substitution_cost = previous_row[j - 1] + usize::from(a[i - 1] != b[j - 1]);
-            let mut best = substitution_cost.min(previous_row[j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && a[i - 1] == b[j - 2] && a[i - 2] == b[j - 1] {
-                best = best.min(second_last_row[j - 2] + 1);
-            }
-            row.push(best);
-        }
-        second_last_row = std::mem::replace(&mut previous_row, row);
-    }
-    previous_row.last().copied().unwrap_or(usize::MAX)
+    Some(strsim::osa_distance(written, known)).filter(|distance| *distance <= limit)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{closest, closest_dotted, distance, nearest};
+    use super::{closest, closest_dotted, nearest, similarity};
 
     #[test]
     fn each_edit_or_transposition_counts_once() {
-        for (a, b, expected) in [
-            ("", "", 0),
-            ("abc", "abc", 0),
-            ("abc", "ab", 1),
-            ("abc", "xabc", 1),
-            ("abc", "axc", 1),
-            ("abc", "acb", 1),
-            ("abc", "", 3),
-        ] {
-            assert_eq!(distance(a, b), expected, "{a} {b}");
-            assert_eq!(distance(b, a), expected, "{b} {a}");
+        for misspelled in ["ab", "xabc", "axc", "acb"] {
+            assert_eq!(similarity("abc", misspelled), Some(1), "{misspelled}");
+            assert_eq!(similarity(misspelled, "abc"), Some(1), "{misspelled}");
         }
     }
 

@@ -9,7 +9,6 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use crate::ast::{Body, Expr, ExprKind, LiteralKind, Stmt};
-use crate::suggest::distance;
 
 /// The name suffixes of arguments and headers whose values are secret.
 #[rustfmt::skip]
@@ -407,7 +406,9 @@ fn may_be_secret_name(name: &str) -> bool {
         let candidate = if known.contains('_') || *known == CONFIG { name.as_str() } else { last_word };
         // A plural such as `max_tokens` is another word.
         let is_plural = candidate.strip_suffix('s') == Some(*known);
-        !is_plural && candidate.len().abs_diff(known.len()) <= *limit && distance(candidate, known) <= *limit
+        !is_plural
+            && candidate.len().abs_diff(known.len()) <= *limit
+            && strsim::osa_distance(candidate, known) <= *limit
     };
     is_secret_name(&name)
         || OTHER_SECRET_ARGUMENTS.contains(&&*name)

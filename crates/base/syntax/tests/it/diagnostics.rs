@@ -92,7 +92,7 @@ fn color_highlights_severity_and_message() {
     );
     assert_eq!(
         Diagnostics::from(warning).render(&sources, true),
-        "\u{1b}[33;1mWarning: \u{1b}[0m\u{1b}[1mt:1:1: msg\u{1b}[0m\n\n1 | a\n  | ^\n"
+        "\u{1b}[1m\u{1b}[33mWarning: \u{1b}[0m\u{1b}[1mt:1:1: msg\u{1b}[0m\n\n1 | a\n  | ^\n"
     );
 }
 
