@@ -1,26 +1,16 @@
 //! Path patterns with the wildcard syntax of Go's `filepath.Glob`.
 
 use std::collections::BTreeSet;
-use std::io;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use component::ClassifiedError;
-use go_compat::glob::{Dialect, Wildcard};
+use go_compat::glob::{PathPattern, has_wildcards};
 
 /// A parsed path pattern.
 #[derive(Clone, Debug)]
 pub(super) struct Pattern {
     text: String,
-    /// The directories before the first wildcard, or the parent directory if there is no wildcard.
-    base: PathBuf,
-    /// The elements below `base`; never empty.
-    elements: Vec<Element>,
-}
-
-#[derive(Clone, Debug)]
-enum Element {
-    Literal(String),
-    Wildcard(Wildcard),
+    paths: PathPattern,
 }
 
 /// The supported file extensions, matched case-insensitively.
@@ -50,28 +40,9 @@ impl Pattern {
                  format"
             ));
         }
-        let mut base = PathBuf::new();
-        let mut elements = Vec::new();
-        for component in Path::new(text).components() {
-            match component.as_os_str().to_str().unwrap_or_default() {
-                // On Windows, the root and a prefix such as `\\server\share` contain backslashes.
-                element if !matches!(component, Component::Normal(_)) && elements.is_empty() => {
-                    base.push(element)
-                }
-                element if has_wildcards(element) => elements.push(Element::Wildcard(glob(element, text)?)),
-                element if elements.is_empty() => base.push(element),
-                element => elements.push(Element::Literal(element.to_owned())),
-            }
-        }
-        if elements.is_empty() {
-            // `Path::parent` would remove a trailing `.`, but the path is reported as written.
-            base = match text.strip_suffix(name) {
-                Some(parent) if parent.ends_with("/./") || parent.ends_with("//") => PathBuf::from(parent),
-                _ => Path::new(text).parent().map(Path::to_owned).unwrap_or_default(),
-            };
-            elements.push(Element::Literal(name.to_owned()));
-        }
-        Ok(Self { text: text.to_owned(), base, elements })
+        let paths = PathPattern::new(Path::new(text))
+            .map_err(|error| format!("files: {text:?} is not a valid pattern: {error}"))?;
+        Ok(Self { text: text.to_owned(), paths })
     }
 
     pub(super) fn text(&self) -> &str {
@@ -81,72 +52,25 @@ impl Pattern {
     /// Returns the directories in which a change can affect the set of matching files. Wildcards expand to
     /// the directories that currently exist.
     pub(super) fn dirs(&self) -> BTreeSet<PathBuf> {
-        let mut watched = BTreeSet::new();
-        let mut dirs = vec![self.base.clone()];
-        for element in &self.elements {
-            for dir in &dirs {
-                watched.insert(if dir.as_os_str().is_empty() { PathBuf::from(".") } else { dir.clone() });
-            }
-            dirs = dirs
-                .iter()
-                .flat_map(|dir| element.matching_entries(dir).unwrap_or_default())
-                .filter(|path| path.is_dir())
-                .collect();
-        }
-        watched
+        // The first one is watched even if it is missing, because it may be created.
+        let mut searched = self.paths.expand().searched.into_iter();
+        let base = searched.next();
+
+        base.into_iter().chain(searched.filter(|path| path.is_dir())).collect()
     }
 
     /// Returns the matching files in sorted order, without normalizing their paths. A missing directory is
     /// treated as empty.
     pub(super) fn files(&self) -> Result<Vec<PathBuf>, ClassifiedError> {
-        let mut matched = vec![self.base.clone()];
-        for element in &self.elements {
-            let entries: Result<Vec<_>, ClassifiedError> =
-                matched.iter().map(|dir| element.matching_entries(dir)).collect();
-            matched = entries?.into_iter().flatten().collect();
+        let expansion = self.paths.expand();
+
+        match expansion.errors.into_iter().next() {
+            Some((dir, error)) => {
+                Err(net::classified(error).context(format_args!("cannot list {}", dir.display())))
+            }
+            None => Ok(expansion.paths),
         }
-        matched.sort_unstable();
-        Ok(matched)
     }
-}
-
-impl Element {
-    /// Returns the matching entries of a directory.
-    fn matching_entries(&self, dir: &Path) -> Result<Vec<PathBuf>, ClassifiedError> {
-        let matcher = match self {
-            // Include dangling symlinks, so that reading them reports the error.
-            Self::Literal(name) => {
-                let path = dir.join(name);
-                return Ok(if std::fs::symlink_metadata(&path).is_ok() { vec![path] } else { Vec::new() });
-            }
-            Self::Wildcard(matcher) => matcher,
-        };
-        let dir_path = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
-        let entries = match std::fs::read_dir(dir_path) {
-            Ok(entries) => entries,
-            // A wildcard in an earlier element may have matched a regular file.
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => {
-                return Ok(Vec::new());
-            }
-            Err(error) => {
-                return Err(
-                    net::classified(error).context(format_args!("cannot list {}", dir_path.display()))
-                );
-            }
-        };
-        let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        Ok(names.filter(|name| matcher.is_match(name)).map(|name| dir.join(name)).collect())
-    }
-}
-
-fn has_wildcards(element: &str) -> bool {
-    element.contains(['*', '?', '[', '\\'])
-}
-
-fn glob(element: &str, text: &str) -> Result<Wildcard, String> {
-    // Released configurations may negate a class with `!`, which `filepath.Glob` reads as a literal.
-    Wildcard::new(element, Dialect::Doublestar)
-        .map_err(|error| format!("files: {text:?} is not a valid pattern: {error}"))
 }
 
 #[cfg(test)]
@@ -202,6 +126,8 @@ mod tests {
         };
         assert_eq!(matched("*.json"), [".hidden.json", "a.json", "ab.json", "b.json", "{x}.json"]);
         assert_eq!(matched("[ab].json"), ["a.json", "b.json"]);
+        assert_eq!(matched("[^a].json"), ["b.json"]);
+        assert_eq!(matched("[!a].json"), ["a.json"], "as in Go, `!` is a literal");
         assert_eq!(matched("a?.json"), ["ab.json"]);
         assert_eq!(matched("{x}*.json"), ["{x}.json"]);
         assert_eq!(matched("c.yml"), ["c.yml"]);

@@ -3,7 +3,7 @@
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use go_compat::glob::{Dialect, Wildcard};
+use go_compat::glob::PathPattern;
 
 use super::paths;
 use crate::Report;
@@ -101,10 +101,14 @@ fn read_jobs(file: &File, preceding_lines: usize, report: &mut Report) -> Vec<No
     jobs
 }
 
-/// Reads the files that match a pattern, in name order.
+/// Reads the files that match a pattern, in name order. As in Prometheus, a missing directory is not an
+/// error.
 fn read_matches(pattern: &Path, remaining_bytes: &mut u64) -> Result<Vec<File>, String> {
+    let pattern =
+        PathPattern::new(pattern).map_err(|error| format!("invalid pattern {pattern:?}: {error}"))?;
+
     let mut files = Vec::new();
-    for path in expand(pattern)? {
+    for path in pattern.expand().paths.into_iter().filter(|path| path.exists()) {
         let text = read(&path, remaining_bytes).map_err(|error| format!("{}: {error}", path.display()))?;
         files.push(File { path, text });
     }
@@ -125,28 +129,4 @@ fn read(path: &Path, remaining_bytes: &mut u64) -> Result<String, String> {
         .checked_sub(bytes.len() as u64)
         .ok_or_else(|| format!("the included files are larger than {MAX_INCLUDED_BYTES} bytes in total"))?;
     Ok(syntax::decode_text(&bytes).map_err(|error| error.to_string())?.into_owned())
-}
-
-/// Returns the existing paths that match a pattern. As in Prometheus, a missing directory is not an error.
-fn expand(pattern: &Path) -> Result<Vec<PathBuf>, String> {
-    let mut paths = vec![PathBuf::new()];
-
-    for element in pattern.components() {
-        let text = element.as_os_str().to_string_lossy();
-        if !text.contains(['*', '?', '[']) || !matches!(element, std::path::Component::Normal(_)) {
-            paths.iter_mut().for_each(|path| path.push(element));
-            continue;
-        }
-
-        let wildcard = Wildcard::new(&text, Dialect::Doublestar)
-            .map_err(|error| format!("invalid pattern {text:?}: {error}"))?;
-        let entries =
-            paths.iter().filter_map(|path| Path::new(".").join(path).read_dir().ok()).flatten().flatten();
-        let matches = entries.filter(|entry| wildcard.is_match(&entry.file_name().to_string_lossy()));
-        paths = matches.map(|entry| entry.path()).collect();
-    }
-
-    paths.retain(|path| path.exists());
-    paths.sort();
-    Ok(paths)
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use component::exporter::{Family, Page, text};
-use go_compat::glob::{Dialect, Wildcard};
+use go_compat::glob::PathPattern;
 
 use super::super::host::{Host, names};
 use crate::text::parse;
@@ -68,27 +68,10 @@ fn directories(pattern: &str) -> Vec<PathBuf> {
     if literal.is_dir() {
         return vec![literal];
     }
-    expand_glob(&literal).filter(|paths| !paths.is_empty()).unwrap_or_else(|| vec![literal])
-}
 
-/// Returns the existing paths that match a pattern, like Go's `filepath.Glob`, or `None` if it is invalid.
-fn expand_glob(pattern: &Path) -> Option<Vec<PathBuf>> {
-    let mut paths = vec![PathBuf::new()];
-    for element in pattern {
-        let element = element.to_str()?;
-        if !element.contains(['*', '?', '[', '\\']) {
-            paths = paths.iter().map(|path| path.join(element)).collect();
-            continue;
-        }
-        let matcher = Wildcard::new(element, Dialect::Filepath).ok()?;
-        for parent in std::mem::take(&mut paths) {
-            // The first parent of a relative pattern is empty, which is not a valid directory.
-            let children = names(&Path::new(".").join(&parent)).unwrap_or_default();
-            paths.extend(children.iter().filter(|name| matcher.is_match(name)).map(|name| parent.join(name)));
-        }
-    }
+    let mut paths = PathPattern::new(&literal).map(|pattern| pattern.expand().paths).unwrap_or_default();
     paths.retain(|path| path.exists());
-    Some(paths)
+    if paths.is_empty() { vec![literal] } else { paths }
 }
 
 fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
