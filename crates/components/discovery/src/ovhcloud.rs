@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use component::discovery::check_interval;
 use component::{ClassifiedError, Target};
+use data_encoding::HEXLOWER;
 use futures_util::{StreamExt as _, stream};
 use http::Request;
 use net::{Api, ApiError, FetchError, HttpClientConfig};
@@ -145,8 +146,7 @@ impl OvhCloud {
         let url = self.api.url_for(path, "");
         let signing_input =
             format!("{}+{}+GET+{url}++{now}", application_secret.expose(), consumer_key.expose());
-        let signature: String =
-            Sha1::digest(signing_input).iter().map(|byte| format!("{byte:02x}")).collect();
+        let signature = HEXLOWER.encode(&Sha1::digest(signing_input));
         let request = Request::get(url.as_str())
             .header("x-ovh-application", application_key)
             .header("x-ovh-consumer", consumer_key.expose())

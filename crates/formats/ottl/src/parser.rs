@@ -202,7 +202,7 @@ impl<'t> Parser<'t> {
             Token::Text(quoted) => {
                 NodeKind::Text(unquote(quoted).map_err(|message| CompileError::new(at, message))?)
             }
-            Token::Bytes(digits) => NodeKind::Bytes(bytes(digits).ok_or_else(|| {
+            Token::Bytes(digits) => NodeKind::Bytes(crate::write::from_hex(digits).ok_or_else(|| {
                 CompileError::new(
                     at,
                     format!("`0x{digits}` has an odd number of digits: write two digits per byte"),
@@ -423,13 +423,4 @@ fn int(digits: &str) -> Option<i64> {
         Some(octal) if !octal.is_empty() => i64::from_str_radix(octal, 8).ok(),
         _ => digits.parse().ok(),
     }
-}
-
-fn bytes(digits: &str) -> Option<Vec<u8>> {
-    let pairs = digits.as_bytes().chunks(2);
-    pairs
-        .map(|pair| {
-            u8::from_str_radix(std::str::from_utf8(pair).ok().filter(|pair| pair.len() == 2)?, 16).ok()
-        })
-        .collect()
 }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use component::ErrorKind;
+use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 use syntax::{Diagnostic, Diagnostics, MAX_SOURCE_BYTES, Sources, Span, source_from_bytes};
 
@@ -390,12 +391,12 @@ fn hash(texts: &[(String, String)]) -> String {
             }
         }
     }
-    hasher.finalize().iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&hasher.finalize())
 }
 
 /// Returns the hexadecimal SHA-256 of `text`.
 pub(crate) fn sha256(text: impl AsRef<[u8]>) -> String {
-    Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&Sha256::digest(text))
 }
 
 #[cfg(test)]

@@ -1,12 +1,12 @@
 //! Container IDs. As text, they would be a quarter of the memory of a pod.
 
+use data_encoding::HEXLOWER;
 use serde::{Deserialize, Deserializer};
 
 use super::json::Text;
 
 /// The prefixes of the runtimes whose IDs are 64 hexadecimal digits.
 const RUNTIMES: [&str; 3] = ["containerd://", "cri-o://", "docker://"];
-const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
 const DIGEST_BYTES: usize = 32;
 
 /// A container ID, such as `containerd://…`. It is empty until the container has been created.
@@ -42,10 +42,8 @@ impl ContainerId {
     pub fn text(&self) -> String {
         match &self.0 {
             Form::Digest { runtime, digest } => {
-                let digits =
-                    digest.map(|byte| [byte >> 4, byte & 0xf].map(|digit| HEX_DIGITS[usize::from(digit)]));
-                [RUNTIMES[usize::from(*runtime)], str::from_utf8(digits.as_flattened()).unwrap_or_default()]
-                    .concat()
+                let mut digits = [0; 2 * DIGEST_BYTES];
+                [RUNTIMES[usize::from(*runtime)], HEXLOWER.encode_mut_str(digest, &mut digits)].concat()
             }
             Form::Other(text) => text.to_string(),
         }
@@ -54,17 +52,11 @@ impl ContainerId {
 
 /// Accepts only lowercase digits, because the text must be restored exactly.
 fn parse_digest(text: &str) -> Option<[u8; DIGEST_BYTES]> {
-    let value = |digit: u8| match digit {
-        b'0'..=b'9' => Some(digit - b'0'),
-        b'a'..=b'f' => Some(digit - b'a' + 10),
-        _ => None,
-    };
+    let digits: &[u8; 2 * DIGEST_BYTES] = text.as_bytes().try_into().ok()?;
 
     let mut digest = [0; DIGEST_BYTES];
-    for (byte, pair) in digest.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-        *byte = (value(pair[0])? << 4) | value(pair[1])?;
-    }
-    (text.len() == 2 * DIGEST_BYTES).then_some(digest)
+    HEXLOWER.decode_mut(digits, &mut digest).ok()?;
+    Some(digest)
 }
 
 impl<'de> Deserialize<'de> for ContainerId {

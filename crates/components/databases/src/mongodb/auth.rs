@@ -1,9 +1,9 @@
 //! Authentication (<https://github.com/mongodb/specifications/blob/master/source/auth/auth.md>).
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 
 use component::ClassifiedError;
+use data_encoding::HEXLOWER;
 use md5::{Digest as _, Md5};
 use net::scram::{ClientFirst, Hash};
 
@@ -76,11 +76,7 @@ async fn scram(connection: &mut Connection, uri: &Uri, hash: Hash) -> Result<(),
 fn scram_password(hash: Hash, user: &str, password: &str) -> String {
     if hash == Hash::Sha1 {
         // SCRAM-SHA-1 uses MongoDB's legacy password digest, without SASLprep.
-        let digest = Md5::digest(format!("{user}:mongo:{password}"));
-        return digest.iter().fold(String::new(), |mut hex, byte| {
-            let _ = write!(hex, "{byte:02x}");
-            hex
-        });
+        return HEXLOWER.encode(&Md5::digest(format!("{user}:mongo:{password}")));
     }
     // The server decides whether a password that SASLprep prohibits is valid.
     stringprep::saslprep(password).unwrap_or(Cow::Borrowed(password)).into_owned()

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use byte_reader::ByteReader as _;
+use data_encoding::HEXLOWER;
 
 /// The maximum nesting depth of documents, well above the server's limit of 100.
 const MAX_DEPTH: usize = 200;
@@ -60,7 +61,7 @@ impl fmt::Display for Bson {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(text) => f.write_str(text),
-            Self::Id(id) => id.iter().try_for_each(|byte| write!(f, "{byte:02x}")),
+            Self::Id(id) => HEXLOWER.encode_write(id, f),
             _ => Ok(()),
         }
     }

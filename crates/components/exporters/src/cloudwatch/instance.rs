@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 
 use super::arguments::{
@@ -15,7 +16,7 @@ use super::arguments::{
 /// Returns the value of the `instance` label.
 pub(super) fn label(arguments: &Arguments) -> String {
     let digest = Sha256::digest(arguments.hashed_text());
-    digest[..16].iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&digest[..16])
 }
 
 /// A value that is part of the hashed text.

@@ -2,6 +2,7 @@
 //! 4001).
 
 use async_snmp::Value;
+use data_encoding::HEXUPPER;
 
 use super::config::EnumNames;
 
@@ -103,7 +104,7 @@ impl IndexPart<'_> {
                     ("DisplayString", bytes) => String::from_utf8_lossy(bytes).into_owned(),
                     (_, []) => String::new(),
                     (_, bytes) => {
-                        bytes.iter().fold("0x".to_owned(), |text, byte| text + &format!("{byte:02X}"))
+                        format!("0x{}", HEXUPPER.encode_display(bytes))
                     }
                 };
                 (text, skipped + size)

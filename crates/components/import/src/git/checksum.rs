@@ -7,6 +7,7 @@ use std::io::BufRead as _;
 use std::path::Path;
 use std::{fs, io};
 
+use data_encoding::HEXLOWER;
 use sha2::{Digest as _, Sha256};
 
 const DIRECTORY: &str = ".git";
@@ -48,7 +49,7 @@ fn compute(directory: &Path) -> io::Result<String> {
         hash.update([0, kind]);
         hash.update(digest);
     }
-    Ok(hash.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(HEXLOWER.encode(&hash.finalize()))
 }
 
 /// Hashes a file in pieces, because it may be larger than the memory limit.

@@ -13,6 +13,7 @@ use component::{
     BuildError, ClassifiedError, Component, Context, ModuleSourceData, NoExports, RunError, Setup,
     SourceStatus, WorkOutcome,
 };
+use data_encoding::HEXLOWER;
 use net::HttpClientConfig;
 use proto::collector::{GetConfigResponse, RemoteConfigStatus, RemoteConfigStatuses as Status};
 use sha2::{Digest as _, Sha256};
@@ -290,5 +291,5 @@ impl RemoteConfig {
 
 fn hash(source: &ModuleSourceData) -> String {
     let text = source.files.first().map_or("", |(_, text)| text);
-    Sha256::digest(text).iter().map(|byte| format!("{byte:02x}")).collect()
+    HEXLOWER.encode(&Sha256::digest(text))
 }

@@ -258,7 +258,7 @@ impl SecretFilter {
         if !redact_with.is_empty() {
             let hash = || {
                 let hash = ring::digest::digest(&ring::digest::SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
-                hash.as_ref().iter().map(|byte| format!("{byte:02x}")).collect::<String>()
+                data_encoding::HEXLOWER.encode(hash.as_ref())
             };
             let replacement = redact_with.replace("$SECRET_NAME", name);
             return if replacement.contains("$SECRET_HASH") {

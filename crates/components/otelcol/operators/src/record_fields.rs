@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use ottl::parsing::TimeParser;
 
 use crate::compile::Transform;
@@ -197,13 +198,11 @@ fn hex_field<const N: usize>(
     result: &mut Result<(), String>,
 ) -> Option<[u8; N]> {
     let text = field.get(entry)?.to_text();
-    if !text.len().is_multiple_of(2) || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+    let Ok(decoded) = HEXLOWER_PERMISSIVE.decode(text.as_bytes()) else {
         *result = Err(format!("{field} is not hexadecimal"));
         return None;
-    }
-    let byte =
-        |at: usize| text.get(2 * at..2 * at + 2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
-    let bytes: [u8; N] = std::array::from_fn(|at| byte(at).unwrap_or(0));
+    };
+    let bytes: [u8; N] = std::array::from_fn(|at| decoded.get(at).copied().unwrap_or(0));
     (bytes != [0; N]).then_some(bytes)
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::sync::Arc;
 
+use data_encoding::HEXLOWER;
 use framehop::ExplicitModuleSectionInfo;
 use memory::Reservation;
 use object::Endianness;
@@ -113,7 +114,7 @@ fn parse(file: &File, capacity: usize) -> Option<Binary> {
     };
 
     let note = read(find(".note.gnu.build-id")).unwrap_or_default();
-    let build_id = note.iter().skip(BUILD_ID_OFFSET).take(64).map(|byte| format!("{byte:02x}"));
+    let build_id = Vec::from_iter(note.into_iter().skip(BUILD_ID_OFFSET).take(64));
     let (text, frames, index) = (find(".text"), find(".eh_frame"), find(".eh_frame_hdr"));
     let unwind_sections = ExplicitModuleSectionInfo::<Arc<[u8]>> {
         text_svma: text.map(Section::addresses),
@@ -140,7 +141,7 @@ fn parse(file: &File, capacity: usize) -> Option<Binary> {
         .map(|section| section.as_ref().map_or(0, |data| data.len()));
     reservation.resize(symbols.bytes() + unwind_bytes[0] + unwind_bytes[1]).ok()?;
     let is_go = go_table.is_some() || find(".go.buildinfo").is_some();
-    let build_id = build_id.collect::<Vec<String>>().concat();
+    let build_id = HEXLOWER.encode(&build_id);
     Some(Binary { symbols, unwind_sections, build_id, is_go, segments, reservation })
 }
 

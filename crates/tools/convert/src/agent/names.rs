@@ -2,6 +2,7 @@
 //! name and a prefix of the MD5 hash of Prometheus' struct in Go's JSON encoding (`getHash` in
 //! <https://github.com/grafana/alloy/blob/main/internal/static/metrics/instance/instance.go>).
 
+use data_encoding::HEXLOWER;
 use md5::{Digest as _, Md5};
 
 use super::super::block::with_authorization;
@@ -96,7 +97,7 @@ pub fn assign_names(endpoints: &mut Node, instance: &str) {
         if endpoint.get("name").is_none_or(|name| name.clone().text().as_deref() == Some("")) {
             drop(endpoint.take("name"));
             let digest = Md5::digest(encode_struct("remote_write", &with_authorization(endpoint.clone())));
-            let digest: String = digest.iter().take(3).map(|byte| format!("{byte:02x}")).collect();
+            let digest = HEXLOWER.encode(&digest[..3]);
             endpoint.put("name", Value::text(format!("{instance}-{digest}")));
         }
     }

@@ -1,5 +1,6 @@
 //! Assembles the data points of a metric from its series, and encodes them as OTLP.
 
+use data_encoding::HEXLOWER_PERMISSIVE;
 use hashbrown::HashMap;
 use model::stale::is_stale;
 use model::{Counts, Details, Exemplar, Histogram, Span};
@@ -328,14 +329,10 @@ fn write_exemplar(exemplar: &Exemplar, out: &mut ExemplarWriter<'_>) {
     out.as_double(exemplar.value);
     for (name, value) in exemplar.labels.iter() {
         let id = |len: usize| {
-            let digit = |at: usize| u8::from_str_radix(value.get(at..at + 2)?, 16).ok();
             // As in Alloy, a short ID is padded with leading zeros, and a long one is truncated.
-            let present = (value.len() / 2).min(len);
-            if present < len && !value.len().is_multiple_of(2) {
-                return None;
-            }
-            let padding = std::iter::repeat_n(Some(0), len - present);
-            padding.chain((0..present).map(|at| digit(2 * at))).collect::<Option<Vec<u8>>>()
+            let digits = &value.as_bytes()[..value.len().min(2 * len)];
+            let bytes = HEXLOWER_PERMISSIVE.decode(digits).ok()?;
+            Some([vec![0; len - bytes.len()], bytes].concat())
         };
         match (name.to_ascii_lowercase().as_str(), id(8), id(16)) {
             ("span_id", Some(id), _) => out.span_id(&id),
