@@ -1,8 +1,7 @@
 //! Formats tables for the terminal.
 
-use std::fmt::Write as _;
-
 use admin::is_display_control;
+use syntax::text_table::{self, Layout};
 
 /// Formats a table with columns that fit their content, two spaces apart.
 pub fn table<const COLUMNS: usize>(headings: [&str; COLUMNS], rows: Vec<[String; COLUMNS]>) -> String {
@@ -17,24 +16,7 @@ pub(super) fn table_of<const COLUMNS: usize>(
     let rows =
         std::iter::once(headings.map(str::to_owned)).chain(rows.map(|row| row.map(|cell| printable(&cell))));
 
-    let mut widths = [0; COLUMNS];
-    for row in rows.clone() {
-        for (width, cell) in widths.iter_mut().zip(row) {
-            *width = cell.chars().count().max(*width);
-        }
-    }
-
-    let mut text = String::new();
-    for row in rows {
-        let mut line = String::new();
-        for (cell, width) in row.iter().zip(&widths) {
-            let written = write!(line, "{cell:width$}  ");
-            debug_assert!(written.is_ok(), "writing to a String cannot fail");
-        }
-        text.push_str(line.trim_end());
-        text.push('\n');
-    }
-    text
+    text_table::lines(&[Layout::LEFT; COLUMNS], rows).map(|line| line + "\n").collect()
 }
 
 /// Formats a number for a cell, or a dash if it is unknown.
@@ -64,6 +46,12 @@ pub fn printable(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wide_characters_take_two_columns() {
+        let text = table(["A", "B"], vec![["東京".to_owned(), "1".to_owned()]]);
+        assert_eq!(text, "A     B\n東京  1\n");
+    }
 
     #[test]
     fn control_characters_are_escaped() {

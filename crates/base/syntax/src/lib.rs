@@ -117,6 +117,7 @@ mod scope;
 mod source;
 pub mod stdlib;
 mod suggest;
+pub mod text_table;
 mod token;
 mod value;
 mod yaml;

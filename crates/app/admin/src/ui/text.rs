@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use syntax::text_table::{self, Layout};
+
 use super::html::timestamp;
 use super::page::{ALL_PROBLEMS, Column, Inline, Line, Page, Part, ProblemView, Table, count};
 
@@ -137,21 +139,11 @@ fn write_table(table: &Table, out: &mut String) {
     let headings: Vec<String> = columns.iter().map(|(_, column)| column.heading.to_owned()).collect();
     let cells = |row: &Vec<Line>| columns.iter().filter_map(|(index, _)| row.get(*index)).map(line).collect();
     let rows: Vec<Vec<String>> = std::iter::once(headings).chain(table.rows.iter().map(cells)).collect();
-    let width = |index: usize| {
-        let widths = rows.iter().filter_map(|row| row.get(index)).map(|cell| cell.chars().count());
-        widths.filter(|width| *width <= MAX_COLUMN_WIDTH).max().unwrap_or(0)
-    };
-    let widths: Vec<usize> = (0..columns.len()).map(width).collect();
-    for row in &rows {
-        let mut text = String::new();
-        for ((cell, width), (_, Column { is_numeric: is_number, .. })) in
-            row.iter().zip(&widths).zip(&columns)
-        {
-            let _ = match is_number {
-                true => write!(text, "{cell:>width$}  "),
-                false => write!(text, "{cell:<width$}  "),
-            };
-        }
-        let _ = writeln!(out, "{}", text.trim_end());
+
+    let layout = |column: &Column| if column.is_numeric { Layout::RIGHT } else { Layout::LEFT };
+    let layouts =
+        Vec::from_iter(columns.iter().map(|(_, column)| layout(column).with_max_width(MAX_COLUMN_WIDTH)));
+    for text in text_table::lines(&layouts, rows.iter()) {
+        let _ = writeln!(out, "{text}");
     }
 }
