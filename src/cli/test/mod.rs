@@ -218,7 +218,7 @@ fn junit(outcomes: &[TestOutcome]) -> String {
 fn escape_xml(text: &str) -> String {
     let printable = text.chars().filter(|character| !character.is_control() || "\n\t".contains(*character));
     let text: String = printable.collect();
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    html_escape::encode_double_quoted_attribute(&text).into_owned()
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ fn write_value(value: &Value, out: &mut String) {
         }
         Value::Number(number) => out.push_str(&format!("<int>{number}</int>")),
         Value::String(text) => {
-            let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+            let text = html_escape::encode_text(text);
             out.push_str(&format!("<string>{text}</string>"));
         }
         other => out.push_str(&format!("<string>{other}</string>")),

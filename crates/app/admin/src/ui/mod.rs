@@ -400,7 +400,7 @@ mod tests {
             assets: "0",
         };
         let html = html::render(&page, &frame);
-        assert!(!html.contains("<script>") && html.contains("&lt;script&gt;alert(&#39;x&#39;)"), "{html}");
+        assert!(!html.contains("<script>") && html.contains("&lt;script&gt;alert(&#x27;x&#x27;)"), "{html}");
         assert!(
             html.contains("<td class=\"n\" data-l=\"count\">7") && html.contains("href=\"/x/targets\""),
             "{html}"
