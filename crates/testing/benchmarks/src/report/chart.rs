@@ -1,5 +1,7 @@
 //! Draws the costs in a report as horizontal bars, with one panel and one linear scale per measurement.
 
+use html_escape::encode_text;
+
 use super::Report;
 
 // The background is transparent, so all colors are mid-tones that are readable on light and dark pages.
@@ -22,7 +24,7 @@ pub(super) fn render(report: &Report) -> String {
         y += LINE_HEIGHT;
         body.push_str(&format!(
             "<text x=\"8\" y=\"{y}\" font-weight=\"bold\">{}, lower is better</text>\n",
-            escape(&row.name)
+            encode_text(&row.name)
         ));
         let max = row.values.iter().flatten().copied().fold(f64::MIN_POSITIVE, f64::max);
         for (index, (agent, value)) in report.agents.iter().zip(&row.values).enumerate() {
@@ -34,7 +36,7 @@ pub(super) fn render(report: &Report) -> String {
                  <rect x=\"{BAR_X}\" y=\"{}\" width=\"{width:.1}\" height=\"16\" fill=\"{color}\"/>\n\
                  <text x=\"{:.1}\" y=\"{y}\">{}</text>\n",
                 BAR_X - 8.0,
-                escape(agent),
+                encode_text(agent),
                 y - 13,
                 BAR_X + width + 6.0,
                 row.cell(index),
@@ -46,10 +48,6 @@ pub(super) fn render(report: &Report) -> String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{y}\" \
          viewBox=\"0 0 {WIDTH} {y}\" role=\"img\" font-family=\"sans-serif\" font-size=\"14\" \
          fill=\"{TEXT_COLOR}\">\n<title>{}</title>\n{body}</svg>\n",
-        escape(&report.workload)
+        encode_text(&report.workload)
     )
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }

@@ -13,7 +13,7 @@ pub use super::excerpt::{Excerpt, filler, mask_label};
 use crate::pages::Kind;
 
 const VERSION: u64 = 1;
-const BOM: &[u8] = "\u{feff}".as_bytes();
+const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 /// The size limit after decompression, which allows for about a thousand jobs.
 const MAX_BYTES: u64 = 256 << 20;
 /// The limit on a group's targets and on a target's series. It keeps their products from overflowing.
@@ -138,9 +138,8 @@ impl Recording {
 
         // The user may have decompressed the file to redact it.
         let mut file = BufReader::new(file);
-        let is_json =
-            file.fill_buf().is_ok_and(|start| start.strip_prefix(BOM).unwrap_or(start).starts_with(b"{"));
-        let content: &mut dyn io::Read = if is_json { &mut file } else { &mut GzDecoder::new(&mut file) };
+        let is_gzip = file.fill_buf().is_ok_and(|start| start.starts_with(&GZIP_MAGIC));
+        let content: &mut dyn io::Read = if is_gzip { &mut GzDecoder::new(&mut file) } else { &mut file };
 
         let mut json = Vec::new();
         content.take(limit + 1).read_to_end(&mut json).map_err(|error| damaged(&error))?;
@@ -148,15 +147,15 @@ impl Recording {
             return Err(format!("the recording exceeds {} MiB after decompression", limit >> 20));
         }
 
-        let json = json.strip_prefix(BOM).unwrap_or(&json);
-        let Header { version } = serde_json::from_slice(json).map_err(|error| damaged(&error))?;
+        let json = syntax::decode_text(&json).map_err(|error| damaged(&format_args!("it {error}")))?;
+        let Header { version } = serde_json::from_str(&json).map_err(|error| damaged(&error))?;
         if version != VERSION {
             return Err(format!(
                 "the recording has version {version}, but this collector reads version {VERSION}"
             ));
         }
 
-        let recording: Self = serde_json::from_slice(json).map_err(|error| damaged(&error))?;
+        let recording: Self = serde_json::from_str(&json).map_err(|error| damaged(&error))?;
         recording.check().map(|()| recording)
     }
 

@@ -3,6 +3,8 @@
 
 use std::time::Duration;
 
+use syntax::text_table::{self, Layout};
+
 use super::{Growth, GuaranteeCheck, NodeCost, Report, StepReport};
 use crate::scenario::Limit;
 use crate::verifier::TargetScore;
@@ -200,18 +202,10 @@ fn node(node: &NodeCost) -> [String; 9] {
 
 /// Aligns rows in columns: the first to the left, the others to the right.
 pub fn columns<const N: usize>(rows: &[[String; N]]) -> Vec<String> {
-    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
-    let widths: Vec<usize> = (0..N).map(width).collect();
-    let line = |row: &[String; N]| {
-        let cells = row.iter().zip(&widths).enumerate();
-        let cells = cells.map(
-            |(index, (cell, width))| {
-                if index == 0 { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
-            },
-        );
-        cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
-    };
-    rows.iter().map(line).collect()
+    let layouts: [Layout; N] =
+        std::array::from_fn(|index| if index == 0 { Layout::LEFT } else { Layout::RIGHT });
+
+    text_table::lines(&layouts, rows.iter()).collect()
 }
 
 fn violation_line(step: &StepReport, check: &GuaranteeCheck) -> String {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use html_escape::encode_text;
+
 use super::experiment::Moment;
 use super::report::SizingReport;
 use super::{CLUSTER_NODES, MIB};
@@ -20,7 +22,7 @@ const SECONDS_PER_POINT: usize = 5;
 impl SizingReport {
     /// Returns the report with plots over time.
     pub fn html(&self) -> String {
-        let title = escape(&format!("Sizing of {} on {}", self.config, self.date));
+        let title = encode_text(&format!("Sizing of {} on {}", self.config, self.date)).into_owned();
         let mut page = format!(
             "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\">\
              <meta name=\"viewport\" content=\"width=device-width\">\
@@ -37,7 +39,7 @@ impl SizingReport {
         page += &section("At the receiver", &table(&self.job_rows(), 2));
         page += &section("Cost", &(table(&self.cost_rows(), 1) + &paragraph(&self.memory_note())));
         page += &section("The run", &self.plots());
-        page += &section("Helm values", &format!("<pre>{}</pre>", escape(&self.helm_values())));
+        page += &section("Helm values", &format!("<pre>{}</pre>", encode_text(&self.helm_values())));
         page += &section("Changes to the configuration for the run", &list("soft", &self.config_notes));
         page + "</main></html>\n"
     }
@@ -48,7 +50,7 @@ impl SizingReport {
 
         html += "<table class=\"plan\"><tbody>\n";
         for row in self.plan_rows() {
-            let [name, value, reason] = row.map(|cell| escape(&cell));
+            let [name, value, reason] = row.map(|cell| encode_text(&cell).into_owned());
             html += &format!("<tr><th scope=\"row\">{name}</th><td>{value}</td><td>{reason}</td></tr>\n");
         }
         html + "</tbody></table>"
@@ -115,11 +117,11 @@ fn section(heading: &str, content: &str) -> String {
     if content.is_empty() {
         return String::new();
     }
-    format!("<section><h2>{}</h2>{content}</section>\n", escape(heading))
+    format!("<section><h2>{}</h2>{content}</section>\n", encode_text(heading))
 }
 
 fn paragraph(text: &str) -> String {
-    format!("<p class=\"soft\">{}</p>", escape(text))
+    format!("<p class=\"soft\">{}</p>", encode_text(text))
 }
 
 fn list(class: &str, items: &[String]) -> String {
@@ -127,7 +129,7 @@ fn list(class: &str, items: &[String]) -> String {
         return String::new();
     }
 
-    let items = String::from_iter(items.iter().map(|item| format!("<li>{}</li>\n", escape(item))));
+    let items = String::from_iter(items.iter().map(|item| format!("<li>{}</li>\n", encode_text(item))));
     format!("<ul class=\"{class}\">{items}</ul>")
 }
 
@@ -137,15 +139,11 @@ fn table<const N: usize>(rows: &[[String; N]], text_columns: usize) -> String {
     let render = |tag: &str, row: &[String; N]| {
         let cells = row.iter().enumerate().map(|(column, cell)| {
             let class = if column < text_columns { "wrap" } else { "n" };
-            format!("<{tag} class=\"{class}\">{}</{tag}>", escape(cell))
+            format!("<{tag} class=\"{class}\">{}</{tag}>", encode_text(cell))
         });
         format!("<tr>{}</tr>\n", String::from_iter(cells))
     };
 
     let body = String::from_iter(rows.iter().map(|row| render("td", row)));
     format!("<table><thead>{}</thead><tbody>{body}</tbody></table>", render("th", headings))
-}
-
-fn escape(text: &str) -> String {
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;")
 }
