@@ -5,12 +5,14 @@
 //! tests of the releases up to 1.0.0, and each later release has a module.
 
 pub mod archive;
+mod dead_letters;
 mod expected;
 mod received;
 mod release_dccd0074;
 mod restored;
 mod version_1_1;
 mod version_1_2;
+mod version_1_3;
 
 use std::collections::BTreeSet;
 

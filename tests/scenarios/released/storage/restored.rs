@@ -130,6 +130,11 @@ fn respond(request: &http::Request<Bytes>, served: &Path) -> http::Response<Byte
         return build_response(200, "");
     }
 
+    // A kubelet responds like this for a container that has not restarted.
+    if request.uri().query().is_some_and(|query| query.contains("previous=true")) {
+        return build_response(400, "");
+    }
+
     match std::fs::read(served.join(path.trim_start_matches('/'))) {
         Ok(content) => build_response(200, content),
         Err(_) => build_response(503, ""),
