@@ -78,8 +78,8 @@ fn check_in_guest(checks: &[&String]) -> Result<()> {
     script.env("PACKAGE", release::package_for_test(arch, &quick, &directory.join("package"))?);
     script.env("QUICK", quick);
     script.env("FULL", binary_from("COLLECTOR_TEST_FULL", build_full)?);
-    script.env("RELEASED", binary_from("RELEASED", upgrade::build_newest_release)?);
-    script.env("RELEASED_COMMIT", upgrade::newest_release());
+    script.env("RELEASED", binary_from("RELEASED", upgrade::build)?);
+    script.env("RELEASED_COMMIT", upgrade::PREVIOUS_RELEASE);
     script.env("PROMETHEUS", binary_from("PROMETHEUS", tools::install_prometheus)?);
 
     run::succeed(script.arg(directory.join("guest")).args(checks))

@@ -1,40 +1,21 @@
-//! `cargo xtask upgrade`: builds a release from the Git history and tests upgrading a cluster from it.
+//! `cargo xtask upgrade`: builds the previous release from the Git history and tests an upgrade from it.
 
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 
 use crate::run;
 
 const HELP: &str = "\
 cargo xtask upgrade [COMMIT] [--binary PATH]
 
-  COMMIT         the release to upgrade from; the default is the newest
+  COMMIT         the previous release, which is the default
   --binary PATH  use this binary of the release instead of building it
 ";
 
-/// A release that clusters can be upgraded from.
-#[derive(Debug, PartialEq)]
-struct Release {
-    commit: &'static str,
-    /// Selects the tests in `tests/scenarios/upgrade/mod.rs` that support the release.
-    test_filter: &'static str,
-}
-
-/// The releases, newest first.
-const RELEASES: &[Release] = &[
-    // Version 1.2.0.
-    Release { commit: "7764f828", test_filter: "upgrade::" },
-    // Both report version 1.1.0.
-    Release { commit: "dccd0074", test_filter: "upgrade::" },
-    Release { commit: "ade0e90f", test_filter: "upgrade::" },
-    // Version 1.0.0.
-    Release { commit: "a0983012", test_filter: "upgrade::" },
-    Release { commit: "2fdb45e4", test_filter: "upgrade::" },
-    // This release has no log or OTLP components.
-    Release { commit: "096c73c", test_filter: "upgrade::rolling_upgrade" },
-];
+/// The previous release, 1.3.0. It is the only one that can share a cluster with this version.
+pub const PREVIOUS_RELEASE: &str = "dc99141f";
 
 /// Runs the upgrade tests.
 ///
@@ -47,20 +28,19 @@ pub fn run(arguments: &[String]) -> Result<()> {
         print!("{HELP}");
         return Ok(());
     }
-    let (release, binary) = parse(arguments)?;
-    let binary = match binary {
+    let binary = match parse(arguments)? {
         Some(path) => path.canonicalize().with_context(|| format!("--binary {}", path.display()))?,
-        None => build(release.commit)?,
+        None => build()?,
     };
     let mut test = run::cargo();
     test.args(["test", "--workspace", "--test", "scenarios", "--", "--ignored", "--nocapture"]);
     // Concurrent clusters would compete for CPU time and miss scrapes.
-    test.args(["--test-threads=1", release.test_filter]).env("RELEASED", binary);
+    test.args(["--test-threads=1", "upgrade::"]).env("RELEASED", binary);
     run::succeed(&mut test)
 }
 
-/// Returns the selected release and the value of `--binary`.
-fn parse(arguments: &[String]) -> Result<(&'static Release, Option<PathBuf>)> {
+/// Returns the value of `--binary`.
+fn parse(arguments: &[String]) -> Result<Option<PathBuf>> {
     let (mut commit, mut binary) = (None, None);
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
@@ -74,32 +54,23 @@ fn parse(arguments: &[String]) -> Result<(&'static Release, Option<PathBuf>)> {
             bail!("unexpected argument `{argument}`\n\n{HELP}");
         }
     }
-    let commit = commit.unwrap_or(RELEASES[0].commit);
-    let Some(release) = RELEASES.iter().find(|release| commit.starts_with(release.commit)) else {
-        let known: Vec<&str> = RELEASES.iter().map(|release| release.commit).collect();
-        bail!("`{commit}` is not a release; use one of {}", known.join(", "));
-    };
-    Ok((release, binary))
+
+    let commit = commit.unwrap_or(PREVIOUS_RELEASE);
+    ensure!(
+        commit.starts_with(PREVIOUS_RELEASE),
+        "`{commit}` is not the previous release; only {PREVIOUS_RELEASE} can share a cluster with this version"
+    );
+    Ok(binary)
 }
 
-/// Returns the commit of the newest release.
-pub fn newest_release() -> &'static str {
-    RELEASES[0].commit
-}
-
-/// Builds the newest release, and returns the path of its binary.
+/// Builds the previous release in its own target directory, and returns the path of its binary.
 ///
 /// # Errors
 /// Fails if the commit is not in this clone or does not build.
-pub fn build_newest_release() -> Result<PathBuf> {
-    let commit = newest_release();
-    eprintln!("building the release {commit}; to use an existing binary, set RELEASED");
+pub fn build() -> Result<PathBuf> {
+    let commit = PREVIOUS_RELEASE;
+    eprintln!("building the release {commit}; to use an existing binary, pass --binary or set RELEASED");
 
-    build(commit)
-}
-
-/// Builds a commit in its own target directory and returns the path of the binary.
-fn build(commit: &str) -> Result<PathBuf> {
     let dir = run::root().join("target").join(commit);
     let archive = dir.join("source.tar");
     std::fs::create_dir_all(&dir)?;
@@ -113,29 +84,26 @@ fn build(commit: &str) -> Result<PathBuf> {
 mod tests {
     use super::*;
 
-    fn parse_line(line: &str) -> Result<(&'static Release, Option<PathBuf>)> {
+    fn parse_line(line: &str) -> Result<Option<PathBuf>> {
         parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
     }
 
     #[test]
-    fn arguments_select_release_and_binary() {
-        assert_eq!(parse_line("").unwrap(), (&RELEASES[0], None));
-        assert_eq!(parse_line("7764f828").unwrap(), (&RELEASES[0], None));
-        assert_eq!(parse_line("a0983012").unwrap().0.commit, "a0983012");
-        assert_eq!(parse_line("2fdb45e4").unwrap().0.commit, "2fdb45e4");
+    fn arguments_select_the_binary() {
+        assert_eq!(parse_line("").unwrap(), None);
+        assert_eq!(parse_line("dc99141f").unwrap(), None);
 
-        for line in ["096c73c --binary old", "--binary=old 096c73c0123"] {
-            let (release, binary) = parse_line(line).unwrap();
-            assert_eq!((release.commit, binary), ("096c73c", Some(PathBuf::from("old"))));
+        for line in ["dc99141f --binary old", "--binary=old dc99141f7a53"] {
+            assert_eq!(parse_line(line).unwrap(), Some(PathBuf::from("old")));
         }
     }
 
     #[test]
     fn invalid_arguments_are_rejected() {
         for (line, message) in [
-            ("main", "`main` is not a release"),
+            ("7764f828", "`7764f828` is not the previous release"),
             ("--binary", "--binary requires a path"),
-            ("096c73c 2fdb45e4", "unexpected argument `2fdb45e4`"),
+            ("dc99141f main", "unexpected argument `main`"),
         ] {
             let error = parse_line(line).unwrap_err().to_string();
             assert!(error.starts_with(message), "{error}");

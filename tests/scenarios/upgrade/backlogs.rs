@@ -1,13 +1,7 @@
-//! Upgrades three nodes of release 2fdb45e4 or later that have backlogs of samples, log lines and OTLP data
-//! on disk.
-//!
-//! The test tolerates no loss. It avoids these faults of 2fdb45e4, which the changelog lists:
-//!
-//! - A rotation during a restart can lose or duplicate lines, so the log files are not rotated.
-//! - OTLP exporters drop data after a 500 response, so the receivers fail with 503.
-//! - A reload that renames a scrape or changes a URL can duplicate samples, so the configuration is constant.
+//! Upgrades three nodes of the previous release that have backlogs of samples, log lines and OTLP data on
+//! disk. The test tolerates no loss.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use loadtest::alloy::Pipeline;
@@ -22,8 +16,8 @@ use super::{poll_until, released_binary};
 use crate::support::node::counter;
 use crate::support::{TIMEOUT, collector, metrics, wait_until};
 
-/// The release that transfers only samples when a node stops.
-const RETAINING_RELEASE: &str = "2fdb45e4";
+/// The digits of an abbreviated commit.
+const COMMIT_DIGITS: usize = 8;
 const TARGETS: usize = 24;
 const SERIES: usize = 20;
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -38,9 +32,6 @@ const SPILL_COUNTERS: [(&str, f64); 5] = [
     ("collector_queue_spilled_total|data_type=\"metrics\"", 50.0),
     ("collector_queue_spilled_total|data_type=\"logs\"", 50.0),
 ];
-/// The components whose backlog stays on disk when a node of that release stops, with their number of queues.
-/// Samples are transferred to the remaining nodes instead.
-const RETAINED_QUEUES: [(&str, usize); 2] = [("loki.write.out", 1), ("otelcol.exporter.otlphttp.out", 3)];
 
 /// The last old node delivers its backlog while upgraded nodes own some of its former targets.
 #[tokio::test(flavor = "multi_thread")]
@@ -86,9 +77,6 @@ async fn upgrade(during_outage: usize) {
         let transferred = transferred_samples(&cluster, index).await;
         stop_old_node(&cluster, index).await;
         assert!(transferred_samples(&cluster, index).await > transferred, "no samples were transferred");
-        if released_commit() == RETAINING_RELEASE {
-            assert_backlog_on_disk(&cluster.node(index).unwrap());
-        }
         start_new_node(&cluster, index).await;
         wait_for_backlogs_to_grow(&cluster).await;
     }
@@ -113,7 +101,7 @@ async fn upgrade(during_outage: usize) {
     for (name, stopped) in cluster.stop_all().await {
         assert!(stopped.unwrap().status.success(), "{name} failed to stop");
     }
-    traffic.assert_unique_and_ordered(released_commit() != RETAINING_RELEASE);
+    traffic.assert_unique_and_ordered();
     std::fs::remove_dir_all(dir).unwrap();
 }
 
@@ -153,10 +141,9 @@ async fn start_new_node(cluster: &LocalCluster, index: usize) {
 fn released_commit() -> String {
     let output = std::process::Command::new(released_binary()).arg("--version").output().unwrap();
     let version = String::from_utf8(output.stdout).unwrap();
-    let is_commit =
-        |word: &&str| word.len() >= RETAINING_RELEASE.len() && word.chars().all(|c| c.is_ascii_hexdigit());
+    let is_commit = |word: &&str| word.len() >= COMMIT_DIGITS && word.chars().all(|c| c.is_ascii_hexdigit());
     let commit = version.split(|c: char| !c.is_ascii_alphanumeric()).find(is_commit);
-    commit.unwrap_or_else(|| panic!("no commit in {version:?}"))[..RETAINING_RELEASE.len()].to_owned()
+    commit.unwrap_or_else(|| panic!("no commit in {version:?}"))[..COMMIT_DIGITS].to_owned()
 }
 
 async fn runs_release(node: &Node) -> bool {
@@ -201,21 +188,6 @@ async fn transferred_samples(cluster: &LocalCluster, leaving: usize) -> f64 {
         sum += counter(&node.address(), "collector_remote_write_backlog_taken_samples_total|").await;
     }
     sum
-}
-
-/// Asserts that a stopped node has left a segment with data in each log and OTLP queue.
-fn assert_backlog_on_disk(node: &Node) {
-    let entries = |dir: &Path| -> Vec<PathBuf> {
-        std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()).collect()
-    };
-    let is_segment_with_data = |file: &PathBuf| {
-        file.extension().is_some_and(|extension| extension == "v1") && file.metadata().unwrap().len() > 0
-    };
-    for (component, count) in RETAINED_QUEUES {
-        let mut queues = entries(&node.dir().join("data").join(component).join("queue"));
-        queues.retain(|queue| queue.is_dir() && entries(queue).iter().any(is_segment_with_data));
-        assert_eq!(queues.len(), count, "queues of {component} with a backlog: {queues:?}");
-    }
 }
 
 /// Asserts that every slot has exactly one complete scrape, and that the samples arrived in order.

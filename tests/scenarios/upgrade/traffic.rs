@@ -155,7 +155,7 @@ impl Traffic {
     /// Asserts that no item arrived twice, and that the ordered kinds arrived in order. Lines have no order
     /// if they were transferred, because two nodes then send the same stream (ADR 37). New OTLP points may
     /// overtake transferred ones (ADR 51), but both keep their own order.
-    pub fn assert_unique_and_ordered(&self, were_queues_transferred: bool) {
+    pub fn assert_unique_and_ordered(&self) {
         let (sent, received) = (self.sent.lock(), self.received.lock());
         assert_eq!(Vec::from_iter(received.keys()), Vec::from_iter(sent.keys()));
         for (stream, numbers) in received.iter() {
@@ -163,15 +163,13 @@ impl Traffic {
             let duplicates: Vec<&u64> = numbers.iter().filter(|number| !seen.insert(**number)).collect();
             assert!(duplicates.is_empty(), "{stream} has duplicates: {duplicates:?}");
 
-            let was_transferred = were_queues_transferred && stream.ends_with(LINES);
+            let was_transferred = stream.ends_with(LINES);
             if !was_transferred && ORDERED_KINDS.iter().any(|kind| stream.ends_with(kind)) {
                 // A request without a successful response may be forwarded at any time, or never.
                 let mut acknowledged = numbers.clone();
                 acknowledged.retain(|number| sent[stream].binary_search(number).is_ok());
-                if were_queues_transferred {
-                    let last_overtaken = last_overtaken(&acknowledged);
-                    acknowledged.retain(|number| Some(*number) <= last_overtaken);
-                }
+                let last_overtaken = last_overtaken(&acknowledged);
+                acknowledged.retain(|number| Some(*number) <= last_overtaken);
 
                 let inversion = acknowledged.windows(2).find(|pair| pair[0] > pair[1]);
                 assert_eq!(inversion, None, "{stream} is out of order");

@@ -209,7 +209,7 @@ impl Need {
             Self::Prometheus => tools::install_prometheus().map(Some),
             Script(line) => run_installer(Command::new("bash").args(line.split(' ')), line).map(|()| None),
             Parts(names) => names.split(' ').try_for_each(install_part).map(|()| None),
-            Self::ReleasedCollector => upgrade::build_newest_release().map(Some),
+            Self::ReleasedCollector => upgrade::build().map(Some),
             Self::OptimizedCollector => build_optimized().map(Some),
             Self::CrossCompilers => tools::install(&["release".to_owned()]).map(|()| None),
         }
