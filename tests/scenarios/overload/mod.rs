@@ -11,6 +11,7 @@ mod inputs;
 mod mixed;
 mod rig;
 mod scrapes;
+mod sizing;
 mod spikes;
 mod stall;
 mod traffic;

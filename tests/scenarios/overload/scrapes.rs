@@ -1,4 +1,4 @@
-//! The dimensions of scraping, and the sizing guide's formula for them.
+//! The dimensions of scraping.
 
 use std::collections::{HashMap, HashSet};
 use std::net::SocketAddr;
@@ -251,82 +251,4 @@ pub async fn backlog(limit_mib: usize) {
         rig.recover().await;
     })
     .await;
-}
-
-/// How the pages of the targets relate.
-#[derive(Clone, Copy, Debug)]
-enum Pages {
-    /// All targets have the same series.
-    Equal,
-    /// Each target has its own label values.
-    Distinct,
-}
-
-impl Pages {
-    /// Serves the targets of [`discover`].
-    async fn serve(self, series: usize, label_bytes: usize) -> Server {
-        match self {
-            Self::Equal => text_target(page(series, label_bytes, 0)).await,
-            Self::Distinct => {
-                Server::start(move |request| {
-                    let number = request.uri().path()[1..].parse().unwrap();
-                    text_response(page(series, label_bytes, number))
-                })
-                .await
-            }
-        }
-    }
-}
-
-/// The formula of docs/development/measurements.md. `label_bytes` are those that differ between the series of
-/// a target.
-fn predicted_bytes(targets: usize, series: usize, label_bytes: usize) -> f64 {
-    ((16 << 20) + targets * (3 << 10) + series * (40 + 5 * label_bytes / 4)) as f64
-}
-
-async fn assert_prediction(pages: Pages, targets: usize, series_per_target: usize, label_bytes: usize) {
-    let rig = Rig::start(1024, CONFIG).await;
-    let target = pages.serve(series_per_target, label_bytes).await;
-    let series = targets * series_per_target;
-
-    rig.run(async {
-        discover(rig.dir.path(), target.address(), targets);
-        wait_until("each series is sent three times", 3 * TIMEOUT, async || {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            rig.metric("prometheus_remote_storage_samples_total|load").await
-                >= (3 * (series + 5 * targets)) as f64
-        })
-        .await;
-
-        let used = rig.metric("collector_memory_used_bytes|").await;
-        let ratio = predicted_bytes(targets, series, label_bytes) / used;
-        println!(
-            "{targets} targets of {series_per_target} series: {} MiB, predicted {ratio:.2} times that",
-            used as u64 >> 20
-        );
-        assert!((0.75..=1.25).contains(&ratio));
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn sizing_formula_predicts_the_usage() {
-    assert_prediction(Pages::Equal, 200, 1000, 50).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo xtask test --full overload"]
-async fn sizing_formula_predicts_the_usage_of_other_shapes() {
-    assert_prediction(Pages::Equal, 1500, 1000, 20).await;
-    assert_prediction(Pages::Equal, 10_000, 20, 20).await;
-    assert_prediction(Pages::Equal, 10, 50_000, 150).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "cargo xtask test --full overload"]
-async fn sizing_formula_predicts_the_usage_of_distinct_pages() {
-    assert_prediction(Pages::Distinct, 500, 1000, 50).await;
-    assert_prediction(Pages::Distinct, 1500, 1000, 20).await;
-    assert_prediction(Pages::Distinct, 10_000, 20, 20).await;
-    assert_prediction(Pages::Distinct, 10, 50_000, 150).await;
 }
