@@ -1,6 +1,6 @@
-//! The public names of each released version, recorded in `tests/released/`, must still exist: commands,
+//! The public names of the previous release, recorded in `tests/released/`, must still exist: commands,
 //! flags, variables, exit codes, routes, JSON fields, metrics with their labels, components with their
-//! arguments and exports, and chart values. The data that these versions stored must still be delivered.
+//! arguments and exports, and chart values. The data that any release stored must still be delivered.
 //!
 //! `RECORD_RELEASE=<binary> cargo test --test scenarios released` records the names of another binary in
 //! `tests/released/new.txt`.
@@ -23,7 +23,7 @@ use process_kit::process::Process;
 use serde_json::Value;
 use tokio::process::Command;
 
-const PATHS: [&str; 16] = [
+const PATHS: [&str; 18] = [
     "/api/v0/web/components",
     "/api/v0/web/components/prometheus.scrape.own",
     "/api/v0/web/components/prometheus.remote_write.out",
@@ -34,8 +34,10 @@ const PATHS: [&str; 16] = [
     "/api/v1/cluster/simulate?add=1",
     "/api/v1/cluster/delivery",
     "/api/v1/cluster/flows",
+    "/api/v1/cluster/log-sources",
     "/api/v1/cluster/moves",
     "/api/v1/cluster/nodes",
+    "/api/v1/cluster/overview",
     "/api/v1/cluster/scale",
     "/api/v1/dropped",
     "/api/v1/value/discovery.relabel.own/exports/output",
@@ -44,7 +46,7 @@ const PATHS: [&str; 16] = [
 /// Objects with user-defined keys.
 const MAP_FIELDS: [&str; 4] = ["labels", "discoveredLabels", "droppedTargetCounts", "external_labels"];
 /// Command lines that exit on their own.
-const EXITING_COMMANDS: [&str; 20] = [
+const EXITING_COMMANDS: [&str; 22] = [
     "validate good.alloy",
     "validate broken.alloy",
     "run --server.http.listen-addr=127.0.0.1:0 broken.alloy",
@@ -53,6 +55,8 @@ const EXITING_COMMANDS: [&str; 20] = [
     "fmt --test good.alloy",
     "cluster nodes --server=127.0.0.1:1",
     "log-level --server=127.0.0.1:1",
+    "status --server=127.0.0.1:1",
+    "tap loki.process.pods --server=127.0.0.1:1",
     "check good.alloy",
     "format good.alloy",
     "fmt broken.alloy",
