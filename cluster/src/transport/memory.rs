@@ -39,6 +39,8 @@ struct State {
     refused: BTreeSet<(SocketAddr, SocketAddr)>,
     stalled: BTreeSet<SocketAddr>,
     delay: Duration,
+    /// Whether each chunk waits for its own delay.
+    is_congested: bool,
     pumps: Vec<(SocketAddr, SocketAddr, AbortHandle)>,
     /// The number of pumps at which finished ones are next removed.
     next_sweep: usize,
@@ -119,7 +121,13 @@ impl Network {
 
     /// Delays every chunk by `delay`. Waiting chunks share one delay, up to a window of 64 KiB.
     pub fn delay(&self, delay: Duration) {
-        self.change(|state| state.delay = delay);
+        self.change(|state| (state.delay, state.is_congested) = (delay, false));
+    }
+
+    /// Carries only one chunk per `delay` on each stream, so that small messages queue behind each other.
+    /// [`Self::delay`] ends that.
+    pub fn congest(&self, delay: Duration) {
+        self.change(|state| (state.delay, state.is_congested) = (delay, true));
     }
 
     fn change(&self, change: impl FnOnce(&mut State)) {
@@ -161,7 +169,8 @@ impl Network {
                     // Propagate a closed reader to the writer, like a TCP reset.
                     () = delivered.closed() => return,
                 };
-                let window = chunk.map(|first| fill_window(first, &mut sent));
+                let window_bytes = if network.state.lock().is_congested { 0 } else { WINDOW_BYTES };
+                let window = chunk.map(|first| fill_window(first, &mut sent, window_bytes));
 
                 network.wait_for_link(from, to).await;
 
@@ -179,13 +188,12 @@ impl Network {
     }
 }
 
-/// Returns `first` and the waiting chunks that travel with it. With a delay for each chunk, a link of 60 ms
-/// would carry only 16 frames per second, and queue small messages for seconds.
-fn fill_window(first: Bytes, waiting: &mut mpsc::Receiver<Bytes>) -> Vec<Bytes> {
+/// Returns `first` and the waiting chunks that travel with it.
+fn fill_window(first: Bytes, waiting: &mut mpsc::Receiver<Bytes>, window_bytes: usize) -> Vec<Bytes> {
     let mut bytes = first.len();
     let mut window = vec![first];
 
-    while bytes < WINDOW_BYTES
+    while bytes < window_bytes
         && let Ok(chunk) = waiting.try_recv()
     {
         bytes += chunk.len();
@@ -307,10 +315,10 @@ mod tests {
     }
 
     /// Returns the milliseconds in which some chunks pass a link with a delay of 70 ms.
-    async fn transit_ms(chunks: usize, bytes: usize) -> u128 {
+    async fn transit_ms(slow_down: fn(&Network, Duration), chunks: usize, bytes: usize) -> u128 {
         let network = Network::new();
         let (dialed, mut accepted) = pair(&network).await;
-        network.delay(Duration::from_millis(70));
+        slow_down(&network, Duration::from_millis(70));
 
         let start = Instant::now();
         for _ in 0..chunks {
@@ -324,7 +332,12 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn waiting_chunks_share_a_delay_up_to_the_window() {
-        assert_eq!(transit_ms(PIPE_CHUNKS, 100).await, 70);
-        assert_eq!(transit_ms(2, WINDOW_BYTES).await, 140);
+        assert_eq!(transit_ms(Network::delay, PIPE_CHUNKS, 100).await, 70);
+        assert_eq!(transit_ms(Network::delay, 2, WINDOW_BYTES).await, 140);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn congested_link_delays_each_chunk_in_turn() {
+        assert_eq!(transit_ms(Network::congest, 3, 100).await, 210);
     }
 }

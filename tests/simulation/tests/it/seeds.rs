@@ -3,7 +3,7 @@
 use rig::chaos::{Event, Impairment, Schedule, Seeds, Step};
 
 use crate::case::{Case, INTERVALS};
-use crate::testbed::{Crash, Denial, Options};
+use crate::testbed::{Crash, Denial, Options, SlowLink};
 
 /// In seed 449, a target appears while its proposed owner lags.
 const DEFAULT_SEEDS: &str = "1-5,449";
@@ -18,6 +18,17 @@ fn seeded_schedules_keep_the_guarantees() {
     let Seeds(seeds) = seeds.parse().unwrap_or_else(|error| panic!("SIMULATION_SEEDS: {error}"));
 
     check(seeds);
+}
+
+/// In this schedule, five nodes crash within 21 s while the links are slow.
+#[test]
+fn crashes_over_congested_links_are_taken_over_in_time() {
+    let case = case(27);
+    let options = Options { slow_link: SlowLink::Congested, ..case.options };
+
+    let outcome = case.with(options).run();
+
+    assert!(outcome.report.passed, "{}", outcome.describe());
 }
 
 /// With the default seeds, these make 50. They are split so that each test ends well within its timeout.

@@ -61,6 +61,16 @@ pub struct Options {
     pub traces: bool,
     pub crash: Crash,
     pub denial: Denial,
+    pub slow_link: SlowLink,
+}
+
+/// What a slow link between nodes does to their frames.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SlowLink {
+    /// They take [`SLOW_LINK_DELAY`], at about 1 MB/s.
+    Distant,
+    /// They take that time one after another, so the link carries 16 frames per second.
+    Congested,
 }
 
 /// What fails when a node is killed.
@@ -81,6 +91,7 @@ impl Default for Options {
             traces: false,
             crash: Crash::Process,
             denial: Denial::Status(401),
+            slow_link: SlowLink::Distant,
         }
     }
 }
@@ -208,7 +219,10 @@ impl SimulatedCluster {
     pub fn begin(&self, fault: Fault) {
         match fault {
             Fault::Stalls(_) => panic!("a simulated node cannot be suspended; use a process test"),
-            Fault::SlowLinks => self.network.delay(SLOW_LINK_DELAY),
+            Fault::SlowLinks => match self.surroundings.options.slow_link {
+                SlowLink::Distant => self.network.delay(SLOW_LINK_DELAY),
+                SlowLink::Congested => self.network.congest(SLOW_LINK_DELAY),
+            },
             Fault::Partition(node) => self.change_links(node, Network::cut),
             _ => {}
         }
