@@ -1,8 +1,10 @@
 //! The bounded send queue of one stream.
 //!
-//! Control messages are sent first, then gossip, then fragments of bulk messages, so that a large handover
-//! never delays a heartbeat. Excess gossip is dropped, since later rounds repeat it. An ownership message is
-//! never dropped silently: if the queue is full, the stream is closed and both sides resynchronise.
+//! Control messages are sent first, then short ownership messages, then gossip, then fragments of bulk
+//! messages. A large handover thus never delays a heartbeat, and a transfer never delays a takeover.
+//!
+//! Excess gossip is dropped, since later rounds repeat it. An ownership message is never dropped silently: if
+//! the queue is full, the stream is closed and both sides resynchronise.
 
 use std::{collections::VecDeque, sync::Arc};
 
@@ -10,7 +12,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::frame::{FrameError, FrameKind, FrameWriter};
+use super::frame::{FrameError, FrameKind, FrameWriter, MAX_PAYLOAD};
 use crate::metrics::Metrics;
 
 /// The maximum number of queued gossip messages. At three peers per 500 ms round, the oldest is seconds old.
@@ -23,6 +25,10 @@ const MAX_MESSAGES: usize = crate::membership::table::MAX_NODES;
 /// The maximum number of bytes in a lane. The control lane needs this too, because the response to a short
 /// probe can be a whole member list.
 const MAX_BYTES: usize = 128 * 1024 * 1024;
+
+/// The size up to which an ownership message has priority. It covers a claim of 2,000 keys. Longer messages
+/// mostly carry the state of targets, and would keep gossip and requests waiting during a large handover.
+const MAX_URGENT_BYTES: usize = 16 * 1024;
 
 /// The result of queueing a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,9 +60,9 @@ struct Queues {
     /// Node records, probes and pings.
     control: Lane,
     gossip: VecDeque<Bytes>,
-    /// One lane for messages that this node initiates and one for its responses. They alternate, so that a
-    /// long response does not delay a handover.
-    bulk: [Lane; 2],
+    /// One lane each for ownership messages, requests and responses. They take turns, so that a long message
+    /// in one does not block the others.
+    bulk: [Lane; BULK_LANES],
     /// The bulk lane to serve next.
     next_lane: usize,
     end: Option<EndReason>,
@@ -68,8 +74,29 @@ struct Lane {
     bytes: usize,
 }
 
+const BULK_LANES: usize = 3;
+const OWNERSHIP_LANE: usize = 0;
+
 fn lane(kind: FrameKind) -> usize {
-    usize::from(kind == FrameKind::Response)
+    match kind {
+        FrameKind::Request => 1,
+        FrameKind::Response => 2,
+        _ => OWNERSHIP_LANE,
+    }
+}
+
+impl Lane {
+    /// Removes the first message, of which the caller sends one fragment and requeues the rest.
+    fn pop_fragment(&mut self) -> Option<NextWrite> {
+        let (kind, payload) = self.messages.pop_front()?;
+        self.bytes -= payload.len().min(MAX_PAYLOAD).min(self.bytes);
+
+        Some(NextWrite::Fragment(kind, payload))
+    }
+
+    fn starts_with_short_message(&self) -> bool {
+        self.messages.front().is_some_and(|(_, payload)| payload.len() <= MAX_URGENT_BYTES)
+    }
 }
 
 /// The reason that sending ends.
@@ -211,17 +238,21 @@ impl Queues {
             self.control.bytes -= payload.len();
             return NextWrite::Whole(kind, payload);
         }
+        let ownership = &mut self.bulk[OWNERSHIP_LANE];
+        if ownership.starts_with_short_message()
+            && let Some(write) = ownership.pop_fragment()
+        {
+            return write;
+        }
+
         if let Some(payload) = self.gossip.pop_front() {
             return NextWrite::Whole(FrameKind::Gossip, payload);
         }
 
-        // The bulk lanes take turns, so that a long message in one does not block the other.
-        for lane in [self.next_lane, 1 - self.next_lane] {
-            let bulk = &mut self.bulk[lane];
-            if let Some((kind, payload)) = bulk.messages.pop_front() {
-                bulk.bytes -= payload.len().min(super::frame::MAX_PAYLOAD).min(bulk.bytes);
-                self.next_lane = 1 - lane;
-                return NextWrite::Fragment(kind, payload);
+        for lane in (0..BULK_LANES).map(|offset| (self.next_lane + offset) % BULK_LANES) {
+            if let Some(write) = self.bulk[lane].pop_fragment() {
+                self.next_lane = lane + 1;
+                return write;
             }
         }
 
@@ -236,7 +267,7 @@ mod tests {
     use tokio::sync::mpsc;
 
     use super::*;
-    use crate::transport::frame::{FrameReader, MAX_PAYLOAD};
+    use crate::transport::frame::FrameReader;
 
     fn outbox() -> Outbox {
         Outbox::new(Metrics::unregistered())
@@ -261,15 +292,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn control_precedes_gossip_and_gossip_precedes_bulk() {
+    async fn control_precedes_claims_then_gossip_then_bulk() {
         let outbox = outbox();
-        for kind in [FrameKind::Ownership, FrameKind::Gossip, FrameKind::Nodes, FrameKind::Response] {
+        let order = [FrameKind::Nodes, FrameKind::Ownership, FrameKind::Gossip, FrameKind::Request];
+        for kind in order.into_iter().rev() {
             assert_eq!(outbox.push(kind, Bytes::from_static(b"x")), PushResult::Queued);
         }
-        assert_eq!(
-            sent(&outbox).await,
-            [FrameKind::Nodes, FrameKind::Gossip, FrameKind::Ownership, FrameKind::Response]
-        );
+        assert_eq!(sent(&outbox).await, order);
         assert_eq!(outbox.shared.metrics.tx_queue_length.get(), 0);
     }
 
@@ -280,6 +309,19 @@ mod tests {
         outbox.push(FrameKind::Ownership, Bytes::new());
         outbox.push(FrameKind::Ownership, Bytes::new());
         assert_eq!(sent(&outbox).await, [FrameKind::Ownership, FrameKind::Ownership, FrameKind::Response]);
+    }
+
+    #[tokio::test]
+    async fn large_handover_takes_turns_with_other_messages() {
+        let outbox = outbox();
+        outbox.push(FrameKind::Ownership, vec![0; 3 * MAX_PAYLOAD].into());
+        outbox.push(FrameKind::Ownership, Bytes::new());
+        for kind in [FrameKind::Gossip, FrameKind::Request, FrameKind::Response] {
+            outbox.push(kind, Bytes::new());
+        }
+
+        let others = [FrameKind::Gossip, FrameKind::Request, FrameKind::Response];
+        assert_eq!(sent(&outbox).await, [&others[..], &[FrameKind::Ownership; 2]].concat());
     }
 
     #[tokio::test]
