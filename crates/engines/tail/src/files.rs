@@ -28,8 +28,8 @@ use crate::unseen::UnseenFiles;
 
 /// The retry interval under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
-/// The interval at which the positions of deleted files are removed.
-const CLEANUP_INTERVAL: Duration = Duration::from_secs(3600);
+/// How often the positions of deleted files are removed within [`Options::position_retention`].
+const CLEANUPS_PER_RETENTION: u32 = 24;
 /// How long a removed target is still read. Its last lines may have been written just before, for example by
 /// a container that exited.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
@@ -374,12 +374,13 @@ impl TailedFiles {
             }
             removed_paths.iter().for_each(|path| observer.on_removed(path));
         }
-        if self.last_cleanup + CLEANUP_INTERVAL <= now {
+        let retention = self.options.position_retention;
+        if self.last_cleanup + retention / CLEANUPS_PER_RETENTION <= now {
             self.last_cleanup = now;
             self.index.positions.touch();
 
             let skipped_inodes = self.followers.iter().filter_map(|follower| follower.skipped_inode());
-            self.index.remove_expired(now, &skipped_inodes.collect());
+            self.index.remove_expired(now, retention, &skipped_inodes.collect());
         }
         if let Err(error) = self.index.positions.save() {
             self.save_error = Some(error);

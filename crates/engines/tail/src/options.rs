@@ -14,6 +14,12 @@ use crate::content::Format;
 /// The default of [`Options::max_line_bytes`]. By default, Loki accepts lines of up to 256 KB.
 pub const DEFAULT_MAX_LINE_BYTES: usize = 1 << 20;
 
+/// The default of [`Options::position_retention`]. Volumes can return, and rotated files may be compressed late.
+const POSITION_RETENTION: Duration = Duration::from_secs(24 * 3600);
+/// Replaces that default, in seconds, for the endurance test, which cannot wait for a day. It is not a setting
+/// for users: a short retention repeats lines.
+const TEST_RETENTION_VARIABLE: &str = "COLLECTOR_TEST_POSITION_RETENTION";
+
 /// Returns the start for a file without a stored position, given its path and labels, or `None` if it is
 /// unknown.
 pub type LegacyPositions = Arc<dyn Fn(&str, &str) -> Option<StartPosition> + Send + Sync>;
@@ -70,6 +76,8 @@ pub struct Options {
     pub bookmarks: Arc<HashMap<String, Bookmark>>,
     /// The interval of the search for new files. A file can be written and rotated within it.
     pub search_interval: Duration,
+    /// How long a position is kept after its file disappears.
+    pub position_retention: Duration,
 }
 
 /// Returns the process's value for [`Options::max_files`]. A quarter of its descriptors is reserved for
@@ -90,6 +98,8 @@ impl Options {
 
 impl Default for Options {
     fn default() -> Self {
+        let test_seconds = std::env::var(TEST_RETENTION_VARIABLE).ok().and_then(|text| text.parse().ok());
+
         Self {
             path_label: "filename",
             offset_label: None,
@@ -110,6 +120,7 @@ impl Default for Options {
             legacy_positions: Arc::new(|_, _| None),
             bookmarks: Arc::default(),
             search_interval: Duration::ZERO,
+            position_retention: test_seconds.map_or(POSITION_RETENTION, Duration::from_secs),
         }
     }
 }

@@ -14,10 +14,6 @@ use crate::positions::{PositionEntry, Positions};
 use crate::slots::{Slot, Slots};
 use crate::start::load_first_start;
 
-/// How long a position is kept after its file disappears. Volumes can return, and rotated files may be
-/// compressed late.
-const RETENTION: Duration = Duration::from_secs(24 * 3600);
-
 /// The files that a component has read.
 pub(crate) struct PositionIndex {
     pub positions: Positions,
@@ -254,9 +250,9 @@ impl PositionIndex {
         self.positions.remove(slot);
     }
 
-    /// Removes the positions of files that disappeared long ago. The files with `skipped_inodes` still exist,
-    /// possibly under other names, although no reader holds them.
-    pub fn remove_expired(&mut self, now: Instant, skipped_inodes: &HashSet<u64>) {
+    /// Removes the positions of files that disappeared more than `retention` ago. The files with
+    /// `skipped_inodes` still exist, possibly under other names, although no reader holds them.
+    pub fn remove_expired(&mut self, now: Instant, retention: Duration, skipped_inodes: &HashSet<u64>) {
         let mut missing_since = HashMap::new();
         for (slot, record) in self.records.iter() {
             let exists = record.reader.strong_count() > 0
@@ -266,7 +262,7 @@ impl PositionIndex {
                 missing_since.insert(slot, self.missing_since.get(&slot).copied().unwrap_or(now));
             }
         }
-        let expired: Vec<_> = missing_since.extract_if(|_, since| *since + RETENTION < now).collect();
+        let expired: Vec<_> = missing_since.extract_if(|_, since| now - *since > retention).collect();
         self.missing_since = missing_since;
         expired.into_iter().for_each(|(slot, _)| self.remove(slot));
     }
@@ -281,6 +277,8 @@ mod tests {
     use crate::content::Fingerprint;
 
     use super::*;
+
+    const RETENTION: Duration = Duration::from_secs(24 * 3600);
 
     fn find(index: &mut PositionIndex, path: &str, id: FileId) -> PositionLookup {
         index.find("l", path, id, &mut |mark| Ok(mark.head.matches(b"text"))).unwrap()
@@ -327,10 +325,10 @@ mod tests {
         };
         let (_held, _) = (add("/nowhere/a", 7), add("/nowhere/b", 8));
         let now = Instant::now();
-        index.remove_expired(now, &HashSet::new());
-        index.remove_expired(now + RETENTION, &HashSet::new());
+        index.remove_expired(now, RETENTION, &HashSet::new());
+        index.remove_expired(now + RETENTION, RETENTION, &HashSet::new());
         assert_eq!(index.marks("l", "/nowhere/b").len(), 1);
-        index.remove_expired(now + 2 * RETENTION, &HashSet::new());
+        index.remove_expired(now + 2 * RETENTION, RETENTION, &HashSet::new());
         assert_eq!((index.marks("l", "/nowhere/a").len(), index.marks("l", "/nowhere/b").len()), (1, 0));
         assert_eq!(
             (index.slots_by_key.len(), index.records.iter().count(), index.missing_since.len()),

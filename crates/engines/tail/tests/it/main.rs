@@ -7,6 +7,7 @@ mod identity;
 mod poll_interval;
 mod randomized;
 mod recovery;
+mod retention;
 mod rotation;
 mod support;
 mod text;
