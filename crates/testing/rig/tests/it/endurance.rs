@@ -12,7 +12,7 @@ fn invalid_usage_exits_with_2_before_startup() {
         (vec!["--year", "--targets", "5"], "cannot be used with"),
         (vec!["--plant-leak"], "--year"),
         (vec!["--memory-limit", "much"], "expected bytes or a unit"),
-        (vec!["--targets", "0"], "must be 1 to 1000000"),
+        (vec!["--targets", "0"], "the number of targets must be at least 1"),
         (vec!["--binary", "/does/not/exist"], "no such file"),
     ] {
         let output = rig("endurance", &arguments);
