@@ -74,6 +74,14 @@ impl Application {
         Self { origin, workload, manifest: Mutex::new(manifest) }
     }
 
+    pub(super) fn origin(&self) -> &PodOrigin {
+        &self.origin
+    }
+
+    pub(super) fn sources(&self) -> &[Source] {
+        &self.workload.sources
+    }
+
     /// Returns what it has emitted so far.
     #[must_use]
     pub fn manifest(&self) -> Manifest {

@@ -1,6 +1,6 @@
 //! Runs an application for each pod of the built-in Kubernetes cluster, and serves that cluster's API.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::net::Ipv4Addr;
@@ -22,6 +22,7 @@ use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::application::{Application, Workload};
 use super::faults::{Fault, FaultPlan};
@@ -105,13 +106,22 @@ pub(crate) struct RunningFleet {
     options: FleetOptions,
     signals: Vec<Kind>,
     receiver_url: String,
-    /// How many pods with each source have started.
-    started_pods: Mutex<BTreeMap<Source, u64>>,
+    replaced_pods: Mutex<Vec<StartedPod>>,
+}
+
+/// A pod that is running or has been replaced.
+#[derive(Clone, Debug)]
+pub(crate) struct StartedPod {
+    pub origin: PodOrigin,
+    pub sources: Vec<Source>,
+    /// How long it has run.
+    pub lifetime: Duration,
 }
 
 /// Dropping it stops the application.
 struct RunningPod {
     application: Arc<Application>,
+    started_at: Instant,
     scrape_fault: Option<Fault>,
     _tasks: JoinSet<()>,
 }
@@ -144,7 +154,7 @@ impl RunningFleet {
             options,
             signals: signals.to_vec(),
             receiver_url: receiver_url.to_owned(),
-            started_pods: Mutex::default(),
+            replaced_pods: Mutex::default(),
         };
 
         fleet.cluster.objects.application_pods().iter().try_for_each(|pod| fleet.start_pod(pod))?;
@@ -155,10 +165,6 @@ impl RunningFleet {
     fn start_pod(&self, pod: &ApplicationPod) -> io::Result<()> {
         let faults = &self.cluster.faults;
         let workload = self.options.workload(pod, &self.signals, faults);
-        for source in &workload.sources {
-            *self.started_pods.lock().entry(*source).or_default() += 1;
-        }
-
         let origin = PodOrigin::new(&pod.namespace, &pod.service, &pod.name);
         let application = Arc::new(Application::new(origin, workload));
 
@@ -171,7 +177,8 @@ impl RunningFleet {
         tasks.spawn(Arc::clone(&application).export(self.receiver_url.clone(), Some(pod.address)));
 
         let scrape_fault = faults.fault(&pod.name, Source::Scrape);
-        self.cluster.pods.lock().insert(pod.address, RunningPod { application, scrape_fault, _tasks: tasks });
+        let running = RunningPod { application, started_at: Instant::now(), scrape_fault, _tasks: tasks };
+        self.cluster.pods.lock().insert(pod.address, running);
         Ok(())
     }
 
@@ -180,16 +187,19 @@ impl RunningFleet {
     pub fn replace_pod(&self) -> io::Result<()> {
         let [old, new] = self.cluster.objects.replace_pod();
 
-        self.cluster.pods.lock().remove(&old.address);
+        let stopped = self.cluster.pods.lock().remove(&old.address);
+        self.replaced_pods.lock().extend(stopped.map(|pod| pod.record()));
         if self.signals.contains(&Kind::Logs) {
             fs::remove_dir_all(pod_directory(&self.dir, &old))?;
         }
         self.start_pod(&new)
     }
 
-    /// Returns how many pods with each source have started, including those that were replaced.
-    pub fn started_pods(&self) -> BTreeMap<Source, u64> {
-        self.started_pods.lock().clone()
+    /// Returns the pods that were replaced, and those that are running.
+    pub fn started_pods(&self) -> Vec<StartedPod> {
+        let mut pods = self.replaced_pods.lock().clone();
+        pods.extend(self.cluster.pods.lock().values().map(RunningPod::record));
+        pods
     }
 
     /// Returns the URL of the API server, which is also the proxy for scrapes.
@@ -245,6 +255,14 @@ async fn write_log(application: Arc<Application>, mut file: File) {
 }
 
 impl RunningPod {
+    fn record(&self) -> StartedPod {
+        StartedPod {
+            origin: self.application.origin().clone(),
+            sources: self.application.sources().to_vec(),
+            lifetime: self.started_at.elapsed(),
+        }
+    }
+
     fn scrape(&self) -> HttpResponse {
         match self.scrape_fault {
             Some(Fault::Down) => text(StatusCode::BAD_GATEWAY, "connection refused"),

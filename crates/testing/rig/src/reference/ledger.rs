@@ -1,6 +1,5 @@
 //! The storage of one destination, into which any mock receiver can write.
 
-use std::collections::BTreeMap;
 use std::io::Read as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,15 +58,6 @@ impl Ledger {
     #[must_use]
     pub fn has_stored(&self, pod: &PodOrigin, source: Source) -> bool {
         self.0.lock().pods.get(pod).is_some_and(|sources| sources.contains_key(&source))
-    }
-
-    /// Returns how many pods have had an item stored from each source.
-    pub(crate) fn stored_pods(&self) -> BTreeMap<Source, u64> {
-        let mut pods = BTreeMap::new();
-        for source in self.0.lock().pods.values().flat_map(BTreeMap::keys) {
-            *pods.entry(*source).or_default() += 1;
-        }
-        pods
     }
 
     pub(super) fn to_json(&self) -> serde_json::Result<Vec<u8>> {

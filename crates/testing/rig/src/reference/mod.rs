@@ -28,6 +28,7 @@ pub use config::{Destination, Role};
 pub use decode::Protocol;
 pub use faults::{Fault, FaultPlan, PlannedPod};
 pub use fleet::FleetOptions;
+pub(crate) use fleet::StartedPod;
 pub use installation::{Installation, InstallationError, InstallationOptions};
 pub use item::{EXPORTED_METRIC, PodOrigin, SCRAPED_METRIC, Source};
 pub use ledger::Ledger;

@@ -24,9 +24,11 @@ use events::Revisions;
 pub use report::{HeapSample, YearReport};
 use usage::{HEAP_SAMPLE_BYTES, Usage};
 
-/// The time after which the state of an ended pod, job or node is gone, except for read positions. Most state
-/// is kept for up to ten minutes, and `prometheus.aggregate` looks for it once per minute.
+/// The time after which the state of an ended pod, job or node is gone. Most state is kept for up to ten
+/// minutes, and `prometheus.aggregate` looks for it once per minute.
 const RETENTION: Duration = Duration::from_secs(11 * 60 + 30);
+/// Makes the collectors keep the read position of a deleted file for this many seconds instead of a day.
+const POSITION_RETENTION: (&str, &str) = ("COLLECTOR_TEST_POSITION_RETENTION", "30");
 /// The length of a measurement, and of the warm-up before the first one.
 const MEASUREMENT: Duration = Duration::from_secs(60);
 /// Long enough for discovery, a claim and two scrapes. It determines how many pods run at a time.
@@ -113,6 +115,7 @@ impl YearOptions {
                 format!("--memory.limit={}", self.memory_limit),
                 format!("--memory.sample-interval={HEAP_SAMPLE_BYTES}"),
             ],
+            environment: vec![(POSITION_RETENTION.0.to_owned(), POSITION_RETENTION.1.to_owned())],
             dir: self.dir.clone(),
             ..InstallationOptions::new(self.binary.clone(), revisions.destinations(0))
         }
@@ -162,7 +165,9 @@ pub async fn run(options: &YearOptions, progress: impl Fn(&HeapSample)) -> Resul
         running_pods,
         retention_passed: phases.quiet >= RETENTION,
         collectors: collectors.collect(),
-        deliveries: report::deliveries(&installation.fleet().started_pods(), &ledger.stored_pods()),
+        deliveries: report::deliveries(&installation.fleet().started_pods(), |pod, source| {
+            ledger.has_stored(pod, source)
+        }),
         timeline,
     }
     .evaluated())

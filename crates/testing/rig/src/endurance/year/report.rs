@@ -7,17 +7,17 @@ use std::time::Duration;
 use loadtest::report::{columns, mm_ss};
 use serde::Serialize;
 
+use super::INTERVAL;
 use super::events::Events;
 use super::usage::{HEAP_SAMPLE_BYTES, Resource, Usage};
-use crate::reference::{Role, Source};
+use crate::reference::{PodOrigin, Role, Source, StartedPod};
 
 /// The growth that a node may keep, as a share of its fresh usage.
 const TOLERANCE: f64 = 0.1;
-/// The heap of a deleted file's read position, with the labels of the fleet. It is kept for a day, which no run
-/// waits for.
-const POSITION_BYTES: f64 = 1_280.0;
-/// The share of the pods that each source must deliver. A pod can end before a busy node has found it.
-const MIN_DELIVERED: f64 = 0.9;
+/// Each source must deliver every pod that has run this long. Others can end before discovery and a scrape.
+const MIN_LIFETIME: Duration = INTERVAL.saturating_mul(2);
+/// The undelivered pods that are listed for each source.
+const LISTED_PODS: usize = 10;
 /// The components that are listed for each collector.
 const LISTED_COMPONENTS: usize = 3;
 const MIB: f64 = (1 << 20) as f64;
@@ -71,22 +71,20 @@ struct ComponentGrowth {
     growth_bytes: f64,
 }
 
-/// How many of the pods with a source have had an item stored.
-#[derive(Clone, Copy, Debug, Serialize)]
+/// How many of the pods that a source must deliver have had an item stored.
+#[derive(Clone, Debug, Serialize)]
 pub(super) struct Delivery {
     passed: bool,
     source: Source,
-    pods: u64,
-    delivered: u64,
+    pods: usize,
+    delivered: usize,
+    first_missing: Vec<PodOrigin>,
 }
 
 pub(super) fn compare(role: Role, fresh: &Usage, aged: &Usage, events: Events) -> CollectorGrowth {
     let growth = |(&resource, &fresh): (&Resource, &f64)| {
         let aged = *aged.resources.get(&resource)?;
-        let has_positions = (role, resource) == (Role::Logs, Resource::HeapBytes);
-        let retained = if has_positions { POSITION_BYTES * f64::from(events.replaced_pods) } else { 0.0 };
-
-        let limit = fresh * (1.0 + TOLERANCE) + resource.noise(fresh) + retained;
+        let limit = fresh * (1.0 + TOLERANCE) + resource.noise(fresh);
         let per = |count: u32| (count > 0).then(|| (aged - fresh) / f64::from(count));
         let growth = Growth {
             passed: aged <= limit,
@@ -116,12 +114,24 @@ pub(super) fn compare(role: Role, fresh: &Usage, aged: &Usage, events: Events) -
 }
 
 /// Compares the pods that have started with those that the backend has stored.
-pub(super) fn deliveries(started: &BTreeMap<Source, u64>, stored: &BTreeMap<Source, u64>) -> Vec<Delivery> {
-    let delivery = |(&source, &pods): (&Source, &u64)| {
-        let delivered = stored.get(&source).copied().unwrap_or(0);
-        Delivery { passed: delivered as f64 >= MIN_DELIVERED * pods as f64, source, pods, delivered }
+pub(super) fn deliveries(
+    started: &[StartedPod],
+    is_stored: impl Fn(&PodOrigin, Source) -> bool,
+) -> Vec<Delivery> {
+    let delivery = |source| {
+        let is_required = |pod: &&StartedPod| pod.lifetime >= MIN_LIFETIME && pod.sources.contains(&source);
+        let required = started.iter().filter(is_required).map(|pod| &pod.origin);
+        let (delivered, missing): (Vec<_>, Vec<_>) = required.partition(|pod| is_stored(pod, source));
+
+        Delivery {
+            passed: missing.is_empty() && !delivered.is_empty(),
+            source,
+            pods: delivered.len() + missing.len(),
+            delivered: delivered.len(),
+            first_missing: missing.into_iter().take(LISTED_PODS).cloned().collect(),
+        }
     };
-    started.iter().map(delivery).collect()
+    Source::ALL.into_iter().map(delivery).collect()
 }
 
 impl Resource {
@@ -213,8 +223,9 @@ impl fmt::Display for YearReport {
         writeln!(f, "with {} pods at a time\n", self.running_pods)?;
 
         self.collectors.iter().try_for_each(|collector| writeln!(f, "{collector}"))?;
-        for Delivery { passed, source, pods, delivered } in &self.deliveries {
+        for Delivery { passed, source, pods, delivered, first_missing } in &self.deliveries {
             writeln!(f, "{source}: {delivered} of {pods} pods delivered, {}", result(*passed))?;
+            first_missing.iter().try_for_each(|pod| writeln!(f, "  missing: {pod}"))?;
         }
 
         if !self.retention_passed {
@@ -236,8 +247,18 @@ mod tests {
         (Resource::IdleMillicores, 100.0),
     ];
 
+    /// Returns the deliveries of 100 pods with all sources. The last has this lifetime, and was never scraped.
+    fn deliveries_without_last(lifetime: Duration) -> Vec<Delivery> {
+        let pod =
+            |name: &str, lifetime| StartedPod { origin: name.into(), sources: Source::ALL.into(), lifetime };
+        let mut pods = vec![pod("stored", 3 * INTERVAL); 99];
+        pods.push(pod("last", lifetime));
+
+        deliveries(&pods, |pod, source| (pod, source) != (&"last".into(), Source::Scrape))
+    }
+
     /// Returns the report of a node on which one resource has changed by a factor.
-    fn report(role: Role, grown: Resource, factor: f64, delivered: u64) -> YearReport {
+    fn report(role: Role, grown: Resource, factor: f64) -> YearReport {
         let events = Events { replaced_pods: 10_000, reloads: 100, replaced_nodes: 0 };
         let fresh = Usage { resources: FRESH.into(), ..Usage::default() };
 
@@ -251,7 +272,7 @@ mod tests {
             running_pods: 20,
             retention_passed: true,
             collectors: vec![compare(role, &fresh, &aged, events)],
-            deliveries: deliveries(&[(Source::Scrape, 100)].into(), &[(Source::Scrape, delivered)].into()),
+            deliveries: deliveries_without_last(Duration::ZERO),
             timeline: Vec::new(),
         };
         report.evaluated()
@@ -260,26 +281,40 @@ mod tests {
     #[test]
     fn each_resource_may_grow_by_a_tenth_but_not_by_a_fifth() {
         for (resource, _) in FRESH {
-            assert!(report(Role::Metrics, resource, 1.09, 100).passed, "{resource:?}");
-            assert!(!report(Role::Metrics, resource, 1.2, 100).passed, "{resource:?}");
+            assert!(report(Role::Metrics, resource, 1.09).passed, "{resource:?}");
+            assert!(!report(Role::Metrics, resource, 1.2).passed, "{resource:?}");
         }
     }
 
     #[test]
-    fn only_the_log_collector_may_keep_read_positions() {
-        assert!(report(Role::Logs, Resource::HeapBytes, 1.4, 100).passed);
-        assert!(!report(Role::Logs, Resource::HeapBytes, 2.0, 100).passed);
-        assert!(!report(Role::Receiver, Resource::HeapBytes, 1.4, 100).passed);
+    fn log_collector_has_no_allowance_per_pod() {
+        assert!(!report(Role::Logs, Resource::HeapBytes, 1.2).passed);
     }
 
     #[test]
-    fn run_that_has_missed_its_pods_fails() {
-        assert!(!report(Role::Metrics, Resource::Files, 1.0, 50).passed);
+    fn one_missing_pod_fails_the_run_if_it_lived_for_two_intervals() {
+        let run = |lifetime| {
+            let deliveries = deliveries_without_last(lifetime);
+            YearReport { deliveries, ..report(Role::Metrics, Resource::Files, 1.0) }.evaluated()
+        };
+        assert!(run(2 * INTERVAL - Duration::from_millis(1)).passed);
+
+        let failed = run(2 * INTERVAL);
+        assert!(!failed.passed);
+        assert!(
+            failed.to_string().contains("99 of 100 pods delivered, FAILED\n  missing: last\n"),
+            "{failed}"
+        );
+    }
+
+    #[test]
+    fn source_without_pods_fails() {
+        assert!(deliveries(&[], |_, _| true).iter().all(|delivery| !delivery.passed));
     }
 
     #[test]
     fn growth_is_divided_by_each_kind_of_event() {
-        let report = report(Role::Metrics, Resource::OwnSeries, 2.0, 100);
+        let report = report(Role::Metrics, Resource::OwnSeries, 2.0);
 
         let growth = report.collectors[0].resources[&Resource::OwnSeries];
         assert_eq!(
