@@ -243,7 +243,7 @@ mod tests {
             std::collections::BTreeMap::new(),
         ));
         let encoded = <Arc<Table>>::encode(&table).unwrap();
-        assert_eq!(encoded[..8], 4_u64.to_be_bytes());
+        assert_eq!(encoded[..8], 5_u64.to_be_bytes());
         assert_eq!(<Arc<Table>>::decode(encoded), Ok(table));
         assert!(<Arc<Table>>::decode(Bytes::from_static(b"short")).is_err());
     }
