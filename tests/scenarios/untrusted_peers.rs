@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::support::{collector, get, metrics, wait_until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Node, metric_sum};
+use loadtest::process::Signal;
 use loadtest::stats::ProcessStats;
 use prost::Message as _;
 use raw_client::{
@@ -141,15 +142,24 @@ async fn repeated_violations_are_all_counted_and_logged_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
     let cluster = cluster(3).await;
-    let (node, other, rogue) = (cluster.node(0).unwrap(), cluster.node(1).unwrap(), cluster.node(2).unwrap());
+    let mut by_age = Vec::new();
+    for node in [0, 1, 2].map(|index| cluster.node(index).unwrap()) {
+        by_age.push((identify(address(&node), CLUSTER, None).await, node));
+    }
+    // The younger node of a pair opens their stream.
+    by_age.sort_by_key(|(record, _)| (record.generation, record.name.clone()));
+    let Ok([(victim, node), (_, other), (impersonated, rogue)]) = <[_; 3]>::try_from(by_age) else {
+        unreachable!()
+    };
+
     wait_until("all nodes are in the cluster", Duration::from_secs(20), || async {
         metric(&node, "cluster_transport_streams").await == 4.0
     })
     .await;
     let before = peak_rss(&node);
-    let victim = identify(address(&node), CLUSTER, None).await;
-    let impersonated = identify(address(&rogue), CLUSTER, None).await;
+    rogue.process().unwrap().signal(Signal::Pause);
     let mut stream = connect_as(impersonated.clone(), address(&node), CLUSTER, None).await;
+    stream.discard_incoming();
     for round in 0..200_u64 {
         let fake_names: Vec<_> = (0..500).map(|index| format!("ghost-{round}-{index}")).collect();
         let others = fake_names.iter().map(|name| NodeRecord { phase: 2, ..fake_node(name) }).collect();
@@ -183,6 +193,7 @@ async fn rogue_node_uses_bounded_memory_and_logs_once_per_kind() {
         metric(&node, "cluster_transport_stream_rx_packets_failed_total").await >= 200.0
     })
     .await;
+    rogue.process().unwrap().signal(Signal::Resume);
     let (status, targets) = get(&other.url("/api/v1/targets?scope=cluster")).await;
     assert_eq!(status, 200, "{targets}");
     let growth = peak_rss(&node).saturating_sub(before);
