@@ -38,6 +38,7 @@ pub use api::metrics::{Metrics, encode_metrics};
 pub use api::overview::report as overview;
 pub use api::ownership::compare_zones;
 pub use api::peer_query::PEER_QUERY_TIMEOUT;
+use api::peer_query::{self, MissingNode};
 pub use api::rates::Rates;
 use api::support::bundle;
 use api::{
@@ -58,21 +59,23 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// Registers the handlers for all peer requests of the API.
 pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
     targets::register_peer_handlers(api, cluster);
-    explain::register_peer_handlers(api, cluster);
-    api::diagnosis::register_peer_handlers(api, cluster);
-    delivery::register_peer_handlers(api, cluster);
-    dead_letters::register_peer_handlers(api, cluster);
-    flows::register_peer_handlers(api, cluster);
-    api::duplicates::register_peer_handlers(api, cluster);
-    api::history::register_peer_handlers(api, cluster);
-    scale::register_peer_handlers(api, cluster);
-    problems::register_peer_handlers(api, cluster);
-    listing::register_peer_handlers(api, cluster);
-    api::log_sources::register_peer_handlers(api, cluster);
-    moves::register_peer_handlers(api, cluster);
-    nodes::register_peer_handlers(api, cluster);
     cardinality::register_peer_handlers(api, cluster);
-    configuration::register_peer_handlers(api, cluster);
+    api::diagnosis::register_peer_handlers(api, cluster);
+
+    peer_query::serve(api, cluster, configuration::Configuration);
+    peer_query::serve(api, cluster, configuration::Flags);
+    peer_query::serve(api, cluster, dead_letters::DeadLetters);
+    peer_query::serve(api, cluster, delivery::Delivery);
+    peer_query::serve(api, cluster, api::duplicates::ScrapeFingerprints);
+    peer_query::serve(api, cluster, explain::Views::new(api));
+    peer_query::serve(api, cluster, flows::NodeFlows);
+    peer_query::serve(api, cluster, api::history::NodeHistory);
+    peer_query::serve(api, cluster, listing::SearchTargets);
+    peer_query::serve(api, cluster, api::log_sources::LogSources);
+    peer_query::serve(api, cluster, moves::Moves::new(api));
+    peer_query::serve(api, cluster, nodes::NodeFigures::new(api));
+    peer_query::serve(api, cluster, problems::Problems);
+    peer_query::serve(api, cluster, scale::NodeLoad);
 }
 
 /// The state shared by the routes.
@@ -348,8 +351,13 @@ async fn not_found() -> Response {
         .into_response()
 }
 
-/// Builds a response in the Prometheus API format. `warnings` describe missing data.
-fn success(data: Value, warnings: Vec<String>) -> Value {
+/// Builds a response in the Prometheus API format, with a warning for each missing node.
+fn success(data: Value, missing: Vec<MissingNode>) -> Value {
+    success_with_warnings(data, missing.iter().map(peer_query::partial_warning).collect())
+}
+
+/// Like [`success`], with any `warnings` about missing data.
+fn success_with_warnings(data: Value, warnings: Vec<String>) -> Value {
     // `json!` would copy the data, which may have ten thousand targets.
     let mut response = json!({ "status": "success" });
     response["data"] = data;

@@ -1,21 +1,15 @@
 //! `/api/v1/config`: the running configuration and the flags of any node, with secrets masked.
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, error_response, respond_on_data_runtime, success};
-
-/// The kind of the peer request for a [`NodeConfiguration`].
-const CONFIGURATION_REQUEST: &str = "configuration";
-/// The kind of the peer request for only the flags, which is cheap enough to send to every node.
-const FLAGS_REQUEST: &str = "flags";
 
 /// The effective value of a command-line flag.
 #[derive(Clone, Debug, Deserialize, PartialEq, Eq, Serialize)]
@@ -63,7 +57,7 @@ pub(crate) struct NodeConfiguration {
 #[derive(Debug)]
 pub(crate) enum Unavailable {
     UnknownNode,
-    /// The node did not respond, or its version lacks the request. Contains a description.
+    /// The node did not respond. Contains a description.
     NoResponse(String),
 }
 
@@ -74,24 +68,36 @@ pub(crate) struct ConfigurationQuery {
     node: String,
 }
 
-/// Registers the handlers for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let flags = api.flags.clone();
-    cluster.on_request(FLAGS_REQUEST, move |_| std::future::ready(encode(&&*flags)));
+/// Returns a node's configuration.
+#[derive(Clone)]
+pub(crate) struct Configuration;
 
-    // Avoid a reference cycle through the cluster's handler.
-    let api = Api { cluster: None, ..api.clone() };
-    cluster.on_request(CONFIGURATION_REQUEST, move |_| {
-        let api = api.clone();
-        async move {
-            let data = api.data_runtime.clone();
-            data.spawn_blocking(move || encode(&local(&api))).await.map_err(|error| error.to_string())?
-        }
-    });
+impl PeerCall for Configuration {
+    const KIND: &str = "configuration";
+    type Request = ();
+    type Response = cluster::Json<NodeConfiguration>;
 }
 
-fn encode(response: &impl Serialize) -> Result<Bytes, String> {
-    serde_json::to_vec(response).map(Bytes::from).map_err(|error| error.to_string())
+impl NodeQuery for Configuration {
+    async fn respond(&self, api: &Api, (): &()) -> Result<NodeConfiguration, String> {
+        Ok(local(api))
+    }
+}
+
+/// Returns only the flags, which is cheap enough to request from every node.
+#[derive(Clone)]
+pub(crate) struct Flags;
+
+impl PeerCall for Flags {
+    const KIND: &str = "flags";
+    type Request = ();
+    type Response = cluster::Json<Vec<Flag>>;
+}
+
+impl NodeQuery for Flags {
+    async fn respond(&self, api: &Api, (): &()) -> Result<Vec<Flag>, String> {
+        Ok(api.flags.to_vec())
+    }
 }
 
 /// Handles `/api/v1/config`.
@@ -139,12 +145,12 @@ pub(crate) async fn of_node(api: &Api, node: &str) -> Result<NodeConfiguration, 
     let cluster = api.cluster.as_ref().filter(|cluster| cluster.peers().iter().any(|peer| peer.name == node));
     let cluster = cluster.ok_or(Unavailable::UnknownNode)?;
 
-    peer_query::query_one(cluster, node, CONFIGURATION_REQUEST)
-        .await
-        .map_err(|error| Unavailable::NoResponse(format!("{node} did not report its configuration: {error}")))
+    peer_query::ask_peer(cluster, &Configuration, node, &()).await.map_err(|error| {
+        Unavailable::NoResponse(MissingNode::new(node, "its configuration", error).to_string())
+    })
 }
 
 /// Returns the flags of the other nodes, and warnings for those that did not respond.
-pub(crate) async fn flags_of_peers(api: &Api) -> (Vec<(String, Vec<Flag>)>, Vec<String>) {
-    peer_query::query_others(api, FLAGS_REQUEST, Bytes::new(), "its flags").await
+pub(crate) async fn flags_of_peers(api: &Api) -> (Vec<(String, Vec<Flag>)>, Vec<MissingNode>) {
+    peer_query::ask_others(api, &Flags, &(), "its flags").await
 }

@@ -3,21 +3,18 @@
 
 use std::net::SocketAddr;
 
-use axum::body::Bytes;
 use axum::extract::{RawQuery, State};
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
-use cluster::Cluster;
+use cluster::PeerCall;
 use delivery::{DeadLetterRegistry, DeadLetterSummary, EndpointId, ReplayReport};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::{log_level, peer_query, watch};
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
+use crate::api::{log_level, watch};
 use crate::{Api, bad_request, error_response, is_cross_origin, respond_on_data_runtime, success};
-
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "dead_letters";
 
 /// The dead-letter queue of an endpoint on one node, in the format of the API and of the peer response.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -79,38 +76,30 @@ impl DeadLetterRequest {
     }
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let registry = api.dead_letters.clone();
-    let node = api.name.clone();
-    let data = api.data_runtime.clone();
+/// Lists or replays a node's dead-letter queues.
+#[derive(Clone)]
+pub(crate) struct DeadLetters;
 
-    cluster.on_request(REQUEST_KIND, move |body: Bytes| {
-        let registry = registry.clone();
-        let node = node.clone();
-        let response = data.spawn_blocking(move || {
-            let request: DeadLetterRequest = serde_json::from_slice(&body)?;
-            serde_json::to_vec(&request.execute(&registry, &node))
-        });
+impl PeerCall for DeadLetters {
+    const KIND: &str = "dead_letters";
+    type Request = cluster::Json<DeadLetterRequest>;
+    type Response = cluster::Json<Vec<DeadLetterStatus>>;
+}
 
-        async move {
-            let encoded = response.await.map_err(|error| error.to_string())?;
-            encoded.map(Bytes::from).map_err(|error| error.to_string())
-        }
-    });
+impl NodeQuery for DeadLetters {
+    async fn respond(&self, api: &Api, request: &DeadLetterRequest) -> Result<Vec<DeadLetterStatus>, String> {
+        Ok(request.execute(&api.dead_letters, &api.name))
+    }
 }
 
 /// Applies a request to all nodes. Returns their queues, and a warning for each node that did not respond.
 pub(crate) async fn cluster_wide(
     api: &Api,
     request: &DeadLetterRequest,
-) -> (Vec<DeadLetterStatus>, Vec<String>) {
-    let body = json!(request).to_string().into();
-    let (responses, warnings) =
-        peer_query::query_others::<Vec<DeadLetterStatus>>(api, REQUEST_KIND, body, "its dead letters").await;
+) -> (Vec<DeadLetterStatus>, Vec<MissingNode>) {
+    let (responses, warnings) = peer_query::ask_all(api, &DeadLetters, request, "its dead letters").await;
 
-    let mut queues = request.execute(&api.dead_letters, &api.name);
-    queues.extend(responses.into_iter().flat_map(|(_, remote)| remote));
+    let mut queues: Vec<_> = responses.into_iter().flat_map(|(_, queues)| queues).collect();
     queues.sort_by(|a, b| (&a.id, &a.node).cmp(&(&b.id, &b.node)));
     (queues, warnings)
 }

@@ -4,21 +4,18 @@
 use std::collections::{BTreeMap, HashMap};
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use component::{Health, HealthCause, HealthState};
 use prometheus::proto::MetricFamily;
 use runtime::Controller;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::api::peer_query;
+use crate::api::peer_query::{self, NodeQuery};
 use crate::{Api, Flows, respond_on_data_runtime, success};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "delivery";
 /// Separates the signal from the address in the name of a load balancer's endpoint.
 const SIGNAL_SEPARATOR: &str = " to ";
 /// Endpoint metrics and the statistics that they map to. Metrics with the same statistic are summed.
@@ -125,20 +122,20 @@ impl EndpointStatus {
     }
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let (controller, flows, data) = (api.controller.clone(), api.flows.clone(), api.data_runtime.clone());
-    cluster.on_request(REQUEST_KIND, move |_| {
-        let (controller, flows, data) = (controller.clone(), flows.clone(), data.clone());
-        async move {
-            let encode = move || {
-                serde_json::to_vec(&local_endpoints(&controller, &flows))
-                    .map(Bytes::from)
-                    .map_err(|error| error.to_string())
-            };
-            data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
-        }
-    });
+/// Returns the [`EndpointStatus`] of each of a node's endpoints.
+#[derive(Clone)]
+pub(crate) struct Delivery;
+
+impl PeerCall for Delivery {
+    const KIND: &str = "delivery";
+    type Request = ();
+    type Response = cluster::Json<Vec<Value>>;
+}
+
+impl NodeQuery for Delivery {
+    async fn respond(&self, api: &Api, (): &()) -> Result<Vec<Value>, String> {
+        Ok(local_endpoints(&api.controller, &api.flows).iter().map(|endpoint| json!(endpoint)).collect())
+    }
 }
 
 /// Handles `/api/v1/cluster/delivery`.
@@ -148,13 +145,7 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 }
 
 async fn build_response(api: &Api) -> Value {
-    if api.cluster.is_none() {
-        let local = local_endpoints(&api.controller, &api.flows);
-        let endpoints = tag_with_node(&api.name, local.iter().map(|endpoint| json!(endpoint)).collect());
-        return json!({ "status": "success", "data": { "endpoints": endpoints } });
-    }
-    let (responses, warnings) =
-        peer_query::query_all(api, REQUEST_KIND, Bytes::new(), "its delivery status").await;
+    let (responses, warnings) = peer_query::ask_all(api, &Delivery, &(), "its delivery status").await;
     let endpoints: Vec<Value> =
         responses.into_iter().flat_map(|(node, remote)| tag_with_node(&node, remote)).collect();
     success(json!({ "endpoints": endpoints }), warnings)

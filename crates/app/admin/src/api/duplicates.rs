@@ -6,17 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use cluster::Cluster;
+use cluster::PeerCall;
 use model::labels::hash_pairs;
 use parking_lot::Mutex;
 
 use crate::api::diagnosis::job::{Job, TargetRef};
 use crate::api::diagnosis::pipeline::PipelineBuilder;
-use crate::api::peer_query;
+use crate::api::peer_query::{self, NodeQuery};
 use crate::{Api, run_on_data_runtime};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "scrape.fingerprints";
 /// The interval between comparisons.
 const INTERVAL: Duration = Duration::from_secs(30);
 /// The number of compared targets of each component.
@@ -67,13 +65,20 @@ impl DuplicateScrapes {
     }
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    peer_query::serve(api, cluster, REQUEST_KIND, respond);
+/// Returns the fingerprints of some targets on a node.
+#[derive(Clone)]
+pub(crate) struct ScrapeFingerprints;
+
+impl PeerCall for ScrapeFingerprints {
+    const KIND: &str = "scrape.fingerprints";
+    type Request = cluster::Json<Vec<TargetRef>>;
+    type Response = cluster::Json<Vec<Fingerprints>>;
 }
 
-async fn respond(api: Api, targets: Vec<TargetRef>) -> Result<Vec<Fingerprints>, String> {
-    Ok(targets.iter().map(|target| fingerprints(&api, target).unwrap_or_default()).collect())
+impl NodeQuery for ScrapeFingerprints {
+    async fn respond(&self, api: &Api, targets: &Vec<TargetRef>) -> Result<Vec<Fingerprints>, String> {
+        Ok(targets.iter().map(|target| fingerprints(api, target).unwrap_or_default()).collect())
+    }
 }
 
 /// Describes each component that sends the same series as the next node.
@@ -85,7 +90,7 @@ async fn compare(api: Api) -> Result<BTreeMap<String, String>, String> {
         return Ok(found);
     }
 
-    let remote = peer_query::call(&api, &peer, REQUEST_KIND, targets.clone(), respond).await?;
+    let remote = peer_query::ask(&api, &ScrapeFingerprints, &peer, &targets).await?;
     for ((component, target), remote) in components.into_iter().zip(targets).zip(remote) {
         if !remote.is_empty() && fingerprints(&api, &target).is_some_and(|local| !local.is_disjoint(&remote))
         {

@@ -4,12 +4,11 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use cluster::ownership::{CandidateInfo, Owner};
-use cluster::{Cluster, StatusReader};
+use cluster::{Cluster, PeerCall, StatusReader};
 use model::LazyLabels;
 use scrape::{ClaimKey, Target, TargetRegistry};
 use serde_json::{Value, json};
@@ -18,12 +17,11 @@ use crate::api::diagnosis::query::Name;
 use crate::api::dropped::DroppedTarget;
 use crate::api::origin::{self, Hop};
 use crate::api::ownership::{Candidate, View};
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::api::target_fields::{ScrapeStatus, TargetIdentity};
-use crate::api::{dropped, ownership, peer_query, targets};
+use crate::api::{dropped, ownership, targets};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
 
-/// The kind of the peer request for the state of keys.
-const REQUEST_KIND: &str = "views";
 /// The maximum number of explained targets. Further matches are only counted.
 const MAX_MATCHES: usize = 10;
 
@@ -75,22 +73,32 @@ pub(crate) struct Placement {
 /// The body of the peer request: pairs of claim domain and key.
 type ViewRequest = Vec<(String, u64)>;
 
-/// Registers the handler for peer requests.
-pub fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let status = cluster.status();
-    let target_registry = api.targets.clone();
-    let node_name =
-        cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()).unwrap_or_default();
-    cluster.on_request(REQUEST_KIND, move |keys: Bytes| {
-        let status = status.clone();
-        let target_registry = target_registry.clone();
-        let node_name = node_name.clone();
-        async move {
-            let keys: ViewRequest = serde_json::from_slice(&keys).map_err(|error| error.to_string())?;
-            let views = views(&status, &target_registry, &node_name, &keys).await;
-            serde_json::to_vec(&views).map(Bytes::from).map_err(|error| error.to_string())
+/// Returns a node's view of each key.
+#[derive(Clone)]
+pub(crate) struct Views {
+    /// `None` without a cluster.
+    status: Option<StatusReader>,
+}
+
+impl PeerCall for Views {
+    const KIND: &str = "views";
+    type Request = cluster::Json<ViewRequest>;
+    type Response = cluster::Json<Vec<Option<View>>>;
+}
+
+impl NodeQuery for Views {
+    async fn respond(&self, api: &Api, keys: &ViewRequest) -> Result<Vec<Option<View>>, String> {
+        match &self.status {
+            Some(status) => Ok(views(status, &api.targets, &api.name, keys).await),
+            None => Ok(Vec::new()),
         }
-    });
+    }
+}
+
+impl Views {
+    pub fn new(api: &Api) -> Self {
+        Self { status: api.cluster.as_ref().map(Cluster::status) }
+    }
 }
 
 /// Returns this node's view of each key, or `null` if it is unknown. Owned keys include their targets'
@@ -230,10 +238,9 @@ fn find(api: &Api, search: &str) -> (usize, Vec<Match>) {
 }
 
 /// How all nodes, this node included, see the keys.
-pub(crate) async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Option<View>>>, Vec<String>) {
-    let body = serde_json::to_vec(keys).unwrap_or_default();
+pub(crate) async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Option<View>>>, Vec<MissingNode>) {
     let (responses, warnings) =
-        peer_query::query_all(api, REQUEST_KIND, body.into(), "its view of the target").await;
+        peer_query::ask_all(api, &Views::new(api), keys, "its view of the target").await;
     (responses.into_iter().map(|(_, views)| views).collect(), warnings)
 }
 
@@ -297,7 +304,7 @@ fn candidate(info: &CandidateInfo, views: &[View]) -> Candidate {
     candidate
 }
 
-/// Copies the last scrape's status from the owner, which alone has it. Older versions do not report it.
+/// Copies the last scrape's status from the owner, which alone has it.
 fn copy_owner_status(explained: &mut Value, owners: &[&View]) {
     let status = find_owner_target(explained, owners).and_then(ScrapeStatus::of);
 

@@ -20,8 +20,7 @@ const MAX_NAME_CHARS: usize = 100;
 pub(crate) struct FailureCause {
     /// The number of targets.
     pub targets: u64,
-    /// The first [`MAX_NAMES`] of their `instance` labels. Earlier releases do not report them.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    /// The first [`MAX_NAMES`] of their `instance` labels.
     pub names: BTreeSet<String>,
     /// The error of one of them, without its address.
     pub error: String,

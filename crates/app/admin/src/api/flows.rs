@@ -6,10 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use parking_lot::Mutex;
 use runtime::Controller;
 use serde::{Deserialize, Serialize};
@@ -17,12 +16,10 @@ use serde_json::{Value, json};
 
 use crate::api::backlog::Backlog;
 use crate::api::delivery::{self, EndpointStatus};
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::topology::{ItemKind, Topology};
 use crate::{Api, respond_on_data_runtime, success};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "flows";
 /// The length of a step in seconds. Steps are aligned on all nodes, so that they can be summed.
 pub(crate) const STEP_SECONDS: u64 = 30;
 const MAX_STEPS: u64 = 60;
@@ -46,13 +43,11 @@ pub(crate) struct Flow {
     /// Dropped, merged or buffered by intermediate components. Negative if they released buffered items.
     pub left_out: i64,
     pub lost: u64,
-    /// The part of `lost` that receivers may have stored. Earlier releases do not report it.
-    #[serde(default)]
+    /// The part of `lost` that receivers may have stored.
     pub unconfirmed: u64,
     /// Queued at the end of the step.
     pub waiting: u64,
-    /// How long the oldest of those has waited. Earlier releases do not report it.
-    #[serde(default)]
+    /// How long the oldest of those has waited.
     pub age_seconds: u64,
 }
 
@@ -262,13 +257,20 @@ impl FlowHistory {
     }
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let flows = api.flows.clone();
-    cluster.on_request(REQUEST_KIND, move |_| {
-        let local_steps = flows.local_steps();
-        async move { serde_json::to_vec(&local_steps).map(Bytes::from).map_err(|error| error.to_string()) }
-    });
+/// Returns a node's flows.
+#[derive(Clone)]
+pub(crate) struct NodeFlows;
+
+impl PeerCall for NodeFlows {
+    const KIND: &str = "flows";
+    type Request = ();
+    type Response = cluster::Json<Steps>;
+}
+
+impl NodeQuery for NodeFlows {
+    async fn respond(&self, api: &Api, (): &()) -> Result<Steps, String> {
+        Ok(api.flows.local_steps())
+    }
 }
 
 /// Handles `/api/v1/cluster/flows`.
@@ -289,11 +291,10 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 }
 
 /// Returns the summed flows of all nodes, and warnings for those that did not respond.
-pub(crate) async fn cluster_wide(api: &Api) -> (Steps, Vec<String>) {
-    let mut merged_flows = api.flows.local_steps();
-    let (responses, warnings) =
-        peer_query::query_others(api, REQUEST_KIND, Bytes::new(), "its throughput").await;
-    responses.into_iter().for_each(|(_, remote)| merge(&mut merged_flows, remote));
+pub(crate) async fn cluster_wide(api: &Api) -> (Steps, Vec<MissingNode>) {
+    let mut merged_flows = Steps::new();
+    let (responses, warnings) = peer_query::ask_all(api, &NodeFlows, &(), "its throughput").await;
+    responses.into_iter().for_each(|(_, steps)| merge(&mut merged_flows, steps));
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let last = now.saturating_sub(CLOCK_SKEW_GRACE).as_secs() / STEP_SECONDS;
     merged_flows.values_mut().for_each(|steps| steps.retain(|step_number, _| *step_number <= last));

@@ -4,18 +4,16 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use axum::body::Bytes;
-use cluster::{Cluster, domain_without_rank};
+use cluster::{PeerCall, domain_without_rank};
 use component::is_same_or_subcomponent;
 use model::Labels;
 use scrape::{Health, Target, TargetRegistry, TargetStatus, redact_labels};
 use serde::{Deserialize, Serialize};
 
-use crate::api::{peer_query, targets};
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
+use crate::api::targets;
 use crate::{Api, advice};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "target listing";
 /// The maximum number of failure causes per job and node.
 const MAX_CAUSES: usize = 100;
 /// The maximum size of the labels in a row. The target's page shows all of them.
@@ -75,7 +73,6 @@ impl SortOrder {
 
 /// The result of a search.
 #[derive(Debug, Default, Deserialize, Serialize)]
-#[serde(default)]
 pub(crate) struct TargetListing {
     pub all: usize,
     /// The number of matches, ignoring the health filter.
@@ -86,11 +83,11 @@ pub(crate) struct TargetListing {
     pub shown: usize,
     pub jobs: BTreeSet<String>,
     pub pools: BTreeSet<String>,
-    /// The health of the matches by job. Older releases do not send it.
+    /// The health of the matches by job.
     pub job_health: BTreeMap<String, JobHealth>,
     /// Failures by job and cause.
     pub causes: BTreeMap<String, BTreeMap<String, usize>>,
-    /// The advice for those causes that have any. Older releases do not send it.
+    /// The advice for those causes that have any.
     pub advice: BTreeMap<String, String>,
     /// The first rows.
     pub rows: Vec<TargetRow>,
@@ -98,7 +95,6 @@ pub(crate) struct TargetListing {
 
 /// The numbers of a job's targets.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
-#[serde(default)]
 pub(crate) struct JobHealth {
     pub up: u64,
     pub down: u64,
@@ -115,7 +111,6 @@ impl JobHealth {
 
 /// A target.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
-#[serde(default)]
 pub(crate) struct TargetRow {
     pub pool: String,
     pub key: String,
@@ -126,12 +121,12 @@ pub(crate) struct TargetRow {
     pub labels: String,
     pub health: String,
     pub error: String,
-    /// The advice for the error. Older releases do not send it.
+    /// The advice for the error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
     pub took_ms: u64,
     pub samples: usize,
-    /// The scrapes on its owner, and how many have failed. Older releases do not send them.
+    /// The scrapes on its owner, and how many have failed.
     pub scrapes: u32,
     pub failures: u32,
     /// Milliseconds since the epoch; 0 if it was not scraped yet.
@@ -139,7 +134,7 @@ pub(crate) struct TargetRow {
     /// When its health last changed, or 0 if unknown.
     pub since_ms: i64,
     pub node: String,
-    #[serde(skip_serializing_if = "serde_json::Value::is_null")]
+    #[serde(default, skip_serializing_if = "serde_json::Value::is_null")]
     pub whole: serde_json::Value,
 }
 
@@ -149,30 +144,28 @@ impl TargetRow {
     }
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let (target_registry, name, data) = (api.targets.clone(), api.name.clone(), api.data_runtime.clone());
-    cluster.on_request(REQUEST_KIND, move |filter: Bytes| {
-        let (target_registry, name, data) = (target_registry.clone(), name.clone(), data.clone());
-        async move {
-            let find = move || {
-                let filter: TargetFilter =
-                    serde_json::from_slice(&filter).map_err(|error| error.to_string())?;
-                serde_json::to_vec(&local_listing(&target_registry, &name, &filter))
-                    .map(Bytes::from)
-                    .map_err(|error| error.to_string())
-            };
-            data.spawn_blocking(find).await.map_err(|error| error.to_string())?
-        }
-    });
+/// Searches a node's targets.
+#[derive(Clone)]
+pub(crate) struct SearchTargets;
+
+impl PeerCall for SearchTargets {
+    const KIND: &str = "target listing";
+    type Request = cluster::Json<TargetFilter>;
+    type Response = cluster::Json<TargetListing>;
+}
+
+impl NodeQuery for SearchTargets {
+    async fn respond(&self, api: &Api, filter: &TargetFilter) -> Result<TargetListing, String> {
+        Ok(local_listing(&api.targets, &api.name, filter))
+    }
 }
 
 /// Searches all nodes, and returns warnings for those that did not respond.
-pub(crate) async fn cluster_wide(api: &Api, filter: &TargetFilter) -> (TargetListing, Vec<String>) {
-    let mut listing = local_listing(&api.targets, &api.name, filter);
-    let body = serde_json::to_vec(filter).unwrap_or_default();
-    let (responses, warnings) = peer_query::query_others(api, REQUEST_KIND, body.into(), "its targets").await;
-    responses.into_iter().for_each(|(_, remote)| listing.merge(remote));
+pub(crate) async fn cluster_wide(api: &Api, filter: &TargetFilter) -> (TargetListing, Vec<MissingNode>) {
+    let (responses, warnings) = peer_query::ask_all(api, &SearchTargets, filter, "its targets").await;
+
+    let mut listing = TargetListing::default();
+    responses.into_iter().for_each(|(_, response)| listing.merge(response));
     listing.rows.sort_by(|a, b| a.rank(filter.order).cmp(&b.rank(filter.order)));
     listing.rows.truncate(filter.rows);
     (listing, warnings)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use component::HealthState;
 use futures_util::future::join_all;
 use runtime::ComponentInfo;
@@ -15,11 +15,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use syntax::{FromValue, Statement};
 
-use crate::api::peer_query;
-use crate::{Api, bad_request, respond_on_data_runtime, success};
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
+use crate::{Api, bad_request, respond_on_data_runtime, success_with_warnings};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "log_sources";
 /// The number of sources in a response without `limit`.
 const DEFAULT_LIMIT: usize = 100;
 /// The number of sources that paging can reach, which keeps a node's response at a few megabytes. Further
@@ -183,7 +181,7 @@ pub(crate) struct LogSourceListing {
     pub unread_bytes: u64,
     /// The first matches.
     pub sources: Vec<LogSource>,
-    /// The components and nodes that did not respond, and whose sources are therefore missing.
+    /// The components that did not respond, and whose sources are therefore missing.
     pub warnings: Vec<String>,
 }
 
@@ -309,27 +307,33 @@ async fn unread_named_file(api: &Api, id: String) -> Option<LogSource> {
     None
 }
 
-/// Lists the sources of all nodes.
-pub(crate) async fn cluster_wide(api: &Api, filter: &LogSourceFilter) -> LogSourceListing {
-    let body = json!(filter).to_string().into();
-    let others = peer_query::query_others::<LogSourceListing>(api, REQUEST_KIND, body, "its log sources");
-    let (mut listing, (responses, warnings)) = futures_util::future::join(local(api, filter), others).await;
+/// Lists a node's log sources.
+#[derive(Clone)]
+pub(crate) struct LogSources;
 
-    listing.warnings.extend(warnings);
-    for (_, other) in responses {
-        listing.merge(other);
+impl PeerCall for LogSources {
+    const KIND: &str = "log_sources";
+    type Request = cluster::Json<LogSourceFilter>;
+    type Response = cluster::Json<LogSourceListing>;
+}
+
+impl NodeQuery for LogSources {
+    async fn respond(&self, api: &Api, filter: &LogSourceFilter) -> Result<LogSourceListing, String> {
+        Ok(local(api, filter).await)
     }
+}
+
+/// Returns the sources of all nodes, and the nodes that did not respond.
+pub(crate) async fn cluster_wide(
+    api: &Api,
+    filter: &LogSourceFilter,
+) -> (LogSourceListing, Vec<MissingNode>) {
+    let (responses, missing) = peer_query::ask_all(api, &LogSources, filter, "its log sources").await;
+
+    let mut listing = LogSourceListing::default();
+    responses.into_iter().for_each(|(_, response)| listing.merge(response));
     listing.keep_first(filter.rows);
-    listing
-}
-
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    peer_query::serve(api, cluster, REQUEST_KIND, respond_to_peer);
-}
-
-async fn respond_to_peer(api: Api, filter: LogSourceFilter) -> Result<LogSourceListing, String> {
-    Ok(local(&api, &filter).await)
+    (listing, missing)
 }
 
 /// Handles `/api/v1/cluster/log-sources`.
@@ -341,13 +345,14 @@ pub(crate) async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> R
 
     let data = api.data_runtime.clone();
     respond_on_data_runtime(&data, async move {
-        let LogSourceListing { total, failed, unread_bytes, sources, warnings, .. } =
-            cluster_wide(&api, &filter).await;
+        let (listing, missing) = cluster_wide(&api, &filter).await;
+        let LogSourceListing { total, failed, unread_bytes, sources, mut warnings, .. } = listing;
+        warnings.extend(missing.iter().map(peer_query::partial_warning));
         let sources = sources.get(offset..).unwrap_or_default();
 
         let body =
             json!({ "total": total, "failed": failed, "unreadBytes": unread_bytes, "sources": sources });
-        Json(success(body, warnings)).into_response()
+        Json(success_with_warnings(body, warnings)).into_response()
     })
     .await
 }

@@ -3,18 +3,15 @@
 use std::time::SystemTime;
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use cluster::{Cluster, MoveEntry, MoveLog, MovedWay};
+use cluster::{Cluster, MoveEntry, MoveLog, MovedWay, PeerCall};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, respond_on_data_runtime, success};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "moves";
 /// The maximum number of moves in a response.
 const MAX_MOVES: usize = 100;
 
@@ -56,17 +53,30 @@ impl TargetMove {
     }
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let (log, node_name) = (cluster.move_log(), api.name.clone());
-    cluster.on_request(REQUEST_KIND, move |_| {
-        let local_moves = local_moves(&log, &node_name);
-        async move { serde_json::to_vec(&local_moves).map(Bytes::from).map_err(|error| error.to_string()) }
-    });
+/// Returns the targets that have moved to a node.
+#[derive(Clone)]
+pub(crate) struct Moves {
+    /// `None` without a cluster.
+    log: Option<MoveLog>,
 }
 
-fn local_moves(log: &MoveLog, node_name: &str) -> Vec<TargetMove> {
-    log.list().into_iter().filter_map(|entry| TargetMove::from_log_entry(entry, node_name)).collect()
+impl PeerCall for Moves {
+    const KIND: &str = "moves";
+    type Request = ();
+    type Response = cluster::Json<Vec<TargetMove>>;
+}
+
+impl NodeQuery for Moves {
+    async fn respond(&self, api: &Api, (): &()) -> Result<Vec<TargetMove>, String> {
+        let entries = self.log.iter().flat_map(MoveLog::list);
+        Ok(entries.filter_map(|entry| TargetMove::from_log_entry(entry, &api.name)).collect())
+    }
+}
+
+impl Moves {
+    pub fn new(api: &Api) -> Self {
+        Self { log: api.cluster.as_ref().map(Cluster::move_log) }
+    }
 }
 
 /// Handles `/api/v1/cluster/moves`.
@@ -80,13 +90,9 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 }
 
 /// Returns the moves of all nodes, newest first, and warnings for nodes that did not respond.
-pub(crate) async fn cluster_wide(api: &Api) -> (Vec<TargetMove>, Vec<String>) {
-    let Some(cluster) = &api.cluster else { return (Vec::new(), Vec::new()) };
-    let mut moves = local_moves(&cluster.move_log(), &api.name);
-    let (responses, warnings) =
-        peer_query::query_others::<Vec<TargetMove>>(api, REQUEST_KIND, Bytes::new(), "its target moves")
-            .await;
-    moves.extend(responses.into_iter().flat_map(|(_, remote)| remote));
+pub(crate) async fn cluster_wide(api: &Api) -> (Vec<TargetMove>, Vec<MissingNode>) {
+    let (responses, warnings) = peer_query::ask_all(api, &Moves::new(api), &(), "its target moves").await;
+    let mut moves: Vec<_> = responses.into_iter().flat_map(|(_, moves)| moves).collect();
     moves.sort_by_key(|target_move| std::cmp::Reverse(target_move.at_ms));
     moves.truncate(MAX_MOVES);
     (moves, warnings)

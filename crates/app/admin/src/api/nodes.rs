@@ -3,19 +3,16 @@
 use std::collections::BTreeMap;
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use scrape::Health;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::{delivery, peer_query};
+use crate::api::delivery;
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, respond_on_data_runtime, success};
-
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "node figures";
 
 /// The number of target loads that a node reports. More targets than this do not dominate its share.
 const MAX_LARGEST_LOADS: usize = 32;
@@ -48,26 +45,31 @@ pub(crate) struct NodeStats {
     pub behind_seconds: u64,
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    // Avoid a reference cycle through the cluster's handler.
-    let api = Api { cluster: None, ..api.clone() };
-    let zone = zone(cluster);
-    cluster.on_request(REQUEST_KIND, move |_| {
-        let (data, api, zone) = (api.data_runtime.clone(), api.clone(), zone.clone());
-        async move {
-            let encode = move || {
-                serde_json::to_vec(&local_stats(&api, &zone))
-                    .map(Bytes::from)
-                    .map_err(|error| error.to_string())
-            };
-            data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
-        }
-    });
+/// Returns a node's statistics.
+#[derive(Clone)]
+pub(crate) struct NodeFigures {
+    zone: String,
 }
 
-fn zone(cluster: &Cluster) -> String {
-    cluster.peers().iter().find(|peer| peer.is_self).map(|peer| peer.zone.clone()).unwrap_or_default()
+impl PeerCall for NodeFigures {
+    const KIND: &str = "node figures";
+    type Request = ();
+    type Response = cluster::Json<NodeStats>;
+}
+
+impl NodeQuery for NodeFigures {
+    async fn respond(&self, api: &Api, (): &()) -> Result<NodeStats, String> {
+        Ok(local_stats(api, &self.zone))
+    }
+}
+
+impl NodeFigures {
+    pub fn new(api: &Api) -> Self {
+        let peers = api.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
+        Self {
+            zone: peers.iter().find(|peer| peer.is_self).map(|peer| peer.zone.clone()).unwrap_or_default(),
+        }
+    }
 }
 
 fn local_stats(api: &Api, zone: &str) -> NodeStats {
@@ -117,9 +119,7 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 }
 
 /// Returns the statistics of all nodes by name, and warnings for those that did not respond.
-pub(crate) async fn cluster_wide(api: &Api) -> (BTreeMap<String, NodeStats>, Vec<String>) {
-    let local_stats = local_stats(api, &api.cluster.as_ref().map(zone).unwrap_or_default());
-    let (responses, warnings) =
-        peer_query::query_others(api, REQUEST_KIND, Bytes::new(), "its statistics").await;
-    (responses.into_iter().chain([(api.name.to_string(), local_stats)]).collect(), warnings)
+pub(crate) async fn cluster_wide(api: &Api) -> (BTreeMap<String, NodeStats>, Vec<MissingNode>) {
+    let (responses, missing) = peer_query::ask_all(api, &NodeFigures::new(api), &(), "its statistics").await;
+    (responses.into_iter().collect(), missing)
 }

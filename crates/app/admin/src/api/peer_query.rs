@@ -1,15 +1,15 @@
-//! Sends a request to every cluster node. Nodes that do not respond in time become warnings.
+//! Collects the data of the HTTP API from this node and its peers. Nodes that do not respond in time become
+//! warnings.
 
+use std::fmt;
 use std::time::Duration;
 
-use axum::body::Bytes;
-use cluster::Cluster;
+use cluster::{Cluster, PeerCall, PeerError, RequestOf, ResponseOf};
 use futures_util::StreamExt as _;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use futures_util::future::join;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{Api, run_on_data_runtime};
+use crate::Api;
 
 /// The number of concurrent requests. Each response may be megabytes in size.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
@@ -18,159 +18,131 @@ const PEER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The timeout for all nodes. It is below the CLI's timeout of 5 s (`cli::cluster::client`).
 pub const PEER_QUERY_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The prefix of a warning about a node.
-pub(crate) const PARTIAL_PREFIX: &str = "partial response: ";
-
-/// The responses by node, and a warning for each missing one.
-type PeerResponses<T> = (Vec<(String, T)>, Vec<String>);
-
-/// Queries the other nodes. `subject` names the requested data in warnings.
-pub(crate) async fn query_others<T: DeserializeOwned>(
-    api: &Api,
-    kind: &'static str,
-    body: Bytes,
-    subject: &str,
-) -> PeerResponses<T> {
-    decode_responses(send_requests(api, kind, body, Recipients::OtherNodes).await, subject)
+/// A call with its handler. This node calls the handler directly, so it needs no cluster and no encoding.
+pub(crate) trait NodeQuery: PeerCall + Send + Sync {
+    /// Returns this node's response. It may block. In a request of a peer, `api` has no cluster.
+    fn respond(
+        &self,
+        api: &Api,
+        request: &RequestOf<Self>,
+    ) -> impl Future<Output = Result<ResponseOf<Self>, String>> + Send;
 }
 
-/// Queries all nodes, including this one.
-pub(crate) async fn query_all<T: DeserializeOwned>(
-    api: &Api,
-    kind: &'static str,
-    body: Bytes,
-    subject: &str,
-) -> PeerResponses<T> {
-    decode_responses(send_requests(api, kind, body, Recipients::AllNodes).await, subject)
+/// A node whose data is missing from a result.
+#[derive(Clone, Debug)]
+pub(crate) struct MissingNode {
+    pub node: String,
+    /// The requested data, such as "its targets".
+    pub subject: String,
+    pub cause: String,
 }
 
-/// Queries one node, with an empty body.
-pub(crate) async fn query_one<T: DeserializeOwned>(
-    cluster: &Cluster,
-    node: &str,
-    kind: &'static str,
-) -> Result<T, String> {
-    query_one_with(cluster, node, kind, Bytes::new()).await
+impl MissingNode {
+    pub fn new(node: &str, subject: &str, cause: impl fmt::Display) -> Self {
+        Self { node: node.to_owned(), subject: subject.to_owned(), cause: cause.to_string() }
+    }
 }
 
-/// Queries one node.
-pub(crate) async fn query_one_with<T: DeserializeOwned>(
-    cluster: &Cluster,
-    node: &str,
-    kind: &'static str,
-    body: Bytes,
-) -> Result<T, String> {
-    let deadline = Instant::now() + PEER_TIMEOUT;
-    let (_, response) = send_request(cluster.clone(), node.to_owned(), kind, body, deadline).await;
-
-    serde_json::from_slice(&response?).map_err(|error| error.to_string())
+impl fmt::Display for MissingNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} did not report {}: {}", self.node, self.subject, self.cause)
+    }
 }
 
-/// Registers a handler whose request and response are JSON. It runs off the control runtime.
-pub(crate) fn serve<Q, R, F>(api: &Api, cluster: &Cluster, kind: &'static str, handler: fn(Api, Q) -> F)
-where
-    Q: DeserializeOwned + Send + 'static,
-    R: Serialize + 'static,
-    F: Future<Output = Result<R, String>> + Send + 'static,
-{
+/// Formats an entry of a response's `warnings` about a missing node.
+pub(crate) fn partial_warning(missing: &impl fmt::Display) -> String {
+    format!("partial response: {missing}")
+}
+
+/// The responses by node, and the nodes without one.
+type Responses<C> = (Vec<(String, ResponseOf<C>)>, Vec<MissingNode>);
+
+/// Responds to the query of peers, on a blocking thread of the data runtime.
+pub(crate) fn serve<Q: NodeQuery + Clone>(api: &Api, cluster: &Cluster, query: Q) {
+    let data = &api.data_runtime;
     // Avoid a reference cycle through the cluster's handler.
     let api = Api { cluster: None, ..api.clone() };
 
-    cluster.on_request(kind, move |body: Bytes| {
-        let api = api.clone();
-        let data = api.data_runtime.clone();
-        let respond = async move {
-            let request = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
-            let response = handler(api, request).await?;
-            serde_json::to_vec(&response).map(Bytes::from).map_err(|error| error.to_string())
-        };
-        async move {
-            run_on_data_runtime(&data, respond).await.unwrap_or_else(|| Err("the request failed".to_owned()))
-        }
+    cluster.calls().serve_blocking(&query.clone(), data, move |request| {
+        Ok(api.data_runtime.block_on(query.respond(&api, &request))?)
     });
 }
 
-/// Runs a handler of [`serve`] on `node`, which may be this one. It waits for as long as the cluster allows.
-pub(crate) async fn call<Q, R, F>(
+/// Queries all nodes. The response of this node comes first. `subject` names the requested data in warnings.
+pub(crate) async fn ask_all<Q: NodeQuery>(
     api: &Api,
-    node: &str,
-    kind: &'static str,
-    request: Q,
-    handler: fn(Api, Q) -> F,
-) -> Result<R, String>
-where
-    Q: Serialize,
-    R: DeserializeOwned,
-    F: Future<Output = Result<R, String>>,
-{
-    let Some(cluster) = api.cluster.as_ref().filter(|_| *node != *api.name) else {
-        return handler(api.clone(), request).await;
-    };
+    query: &Q,
+    request: &RequestOf<Q>,
+    subject: &str,
+) -> Responses<Q> {
+    let others = ask_others(api, query, request, subject);
+    let ((mut responses, mut missing), own) = join(others, query.respond(api, request)).await;
 
-    let body = serde_json::to_vec(&request).map_err(|error| error.to_string())?;
-    let response = cluster.request(node, kind, body.into()).await.map_err(|error| error.to_string())?;
-    serde_json::from_slice(&response).map_err(|error| error.to_string())
+    match own {
+        Ok(response) => responses.insert(0, (api.name.to_string(), response)),
+        Err(cause) => missing.push(MissingNode::new(&api.name, subject, cause)),
+    }
+    (responses, missing)
 }
 
-fn decode_responses<T: DeserializeOwned>(
-    raw: Vec<(String, Result<Bytes, String>)>,
+/// Like [`ask_all`], without this node.
+pub(crate) async fn ask_others<C: PeerCall>(
+    api: &Api,
+    call: &C,
+    request: &RequestOf<C>,
     subject: &str,
-) -> PeerResponses<T> {
-    let (mut responses, mut warnings) = (Vec::new(), Vec::new());
-    for (node, response) in raw {
-        match response
-            .and_then(|response| serde_json::from_slice(&response).map_err(|error| error.to_string()))
-        {
+) -> Responses<C> {
+    let (mut responses, mut missing) = (Vec::new(), Vec::new());
+    let Some(cluster) = &api.cluster else { return (responses, missing) };
+    let deadline = Instant::now() + api.peer_timeout;
+
+    let mut requests = Vec::new();
+    for peer in cluster.peers().iter().filter(|peer| !peer.is_self) {
+        let node = peer.name.clone();
+        let response = with_timeout(cluster.calls().ask(call, &node, request), deadline);
+        requests.push(async move { (node, response.await) });
+    }
+
+    let mut results = futures_util::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS);
+    while let Some((node, result)) = results.next().await {
+        match result {
             Ok(response) => responses.push((node, response)),
-            Err(error) => warnings.push(format!("{PARTIAL_PREFIX}{node} did not report {subject}: {error}")),
+            Err(cause) => missing.push(MissingNode::new(&node, subject, cause)),
         }
     }
-    (responses, warnings)
+    (responses, missing)
 }
 
-/// Returns the node that a warning is about.
-pub(crate) fn node_of_warning(warning: &str) -> &str {
-    let message = warning.trim_start_matches(PARTIAL_PREFIX);
-    message.split_once(" did not report ").map_or(message, |(node, _)| node)
+/// Queries another node, with the timeout for one node.
+pub(crate) async fn ask_peer<C: PeerCall>(
+    cluster: &Cluster,
+    call: &C,
+    node: &str,
+    request: &RequestOf<C>,
+) -> Result<ResponseOf<C>, String> {
+    with_timeout(cluster.calls().ask(call, node, request), Instant::now() + PEER_TIMEOUT).await
 }
 
-/// The nodes that receive a request.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Recipients {
-    AllNodes,
-    OtherNodes,
-}
-
-async fn send_requests(
+/// Queries `node`, which may be this one. It waits for as long as the cluster allows.
+pub(crate) async fn ask<Q: NodeQuery>(
     api: &Api,
-    kind: &'static str,
-    body: Bytes,
-    recipients: Recipients,
-) -> Vec<(String, Result<Bytes, String>)> {
-    let Some(cluster) = &api.cluster else { return Vec::new() };
-    let peers = cluster.peers();
-    let names: Vec<String> = peers
-        .iter()
-        .filter(|peer| recipients == Recipients::AllNodes || !peer.is_self)
-        .map(|peer| peer.name.clone())
-        .collect();
-    let deadline = Instant::now() + api.peer_timeout;
-    let requests =
-        names.into_iter().map(|peer| send_request(cluster.clone(), peer, kind, body.clone(), deadline));
-    futures_util::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS).collect().await
+    query: &Q,
+    node: &str,
+    request: &RequestOf<Q>,
+) -> Result<ResponseOf<Q>, String> {
+    match api.cluster.as_ref().filter(|_| *node != *api.name) {
+        Some(cluster) => cluster.calls().ask(query, node, request).await.map_err(|error| error.to_string()),
+        None => query.respond(api, request).await,
+    }
 }
 
-async fn send_request(
-    cluster: Cluster,
-    peer: String,
-    kind: &'static str,
-    body: Bytes,
+/// Waits until `deadline`, and at most [`PEER_TIMEOUT`] from the first poll, which sends the request.
+async fn with_timeout<T>(
+    response: impl Future<Output = Result<T, PeerError>>,
     deadline: Instant,
-) -> (String, Result<Bytes, String>) {
-    let deadline = deadline.min(Instant::now() + PEER_TIMEOUT);
-    let response = match timeout_at(deadline, cluster.request(&peer, kind, body)).await {
+) -> Result<T, String> {
+    match timeout_at(deadline.min(Instant::now() + PEER_TIMEOUT), response).await {
         Ok(response) => response.map_err(|error| error.to_string()),
         Err(_) => Err("request timed out".to_owned()),
-    };
-    (peer, response)
+    }
 }

@@ -5,10 +5,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::SystemTime;
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use component::{EndpointCondition, EndpointFailure, HealthCause, HealthState};
 use runtime::ComponentInfo;
 use scrape::{Health, PoolTargets};
@@ -17,13 +16,11 @@ use serde_json::json;
 
 use crate::api::delivery::{self, EndpointStatus};
 use crate::api::failure_causes::{self, FailureCause};
+use crate::api::log_sources;
 use crate::api::overview::report::Severity;
-use crate::api::{log_sources, peer_query};
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::ui::number;
 use crate::{Api, advice, bad_request, respond_on_data_runtime, success};
-
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "problems";
 
 // The summaries that the overview distinguishes. They also identify a problem across nodes and releases.
 pub(crate) const DEAD_END: &str = "A pipeline sends nothing";
@@ -146,23 +143,22 @@ pub(crate) fn unix_millis(time: SystemTime) -> Option<u64> {
     u64::try_from(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis()).ok()
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let api = api.clone();
-    // Avoid a reference cycle through the cluster's handler.
-    let api = Api { cluster: None, ..api };
-    cluster.on_request(REQUEST_KIND, move |_| {
-        let api = api.clone();
-        async move {
-            let data = api.data_runtime.clone();
-            let mut problems = unread_files(&api).await;
-            let encode = move || {
-                problems.extend(mergeable_problems(&api));
-                serde_json::to_vec(&problems).map(Bytes::from).map_err(|error| error.to_string())
-            };
-            data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
-        }
-    });
+/// Returns a node's problems for merging.
+#[derive(Clone)]
+pub(crate) struct Problems;
+
+impl PeerCall for Problems {
+    const KIND: &str = "problems";
+    type Request = ();
+    type Response = cluster::Json<Vec<Problem>>;
+}
+
+impl NodeQuery for Problems {
+    async fn respond(&self, api: &Api, (): &()) -> Result<Vec<Problem>, String> {
+        let mut problems = unread_files(api).await;
+        problems.extend(mergeable_problems(api));
+        Ok(problems)
+    }
 }
 
 /// Handles `/api/v1/problems`.
@@ -186,14 +182,9 @@ pub(crate) async fn list(State(api): State<Api>, Query(query): Query<ProblemsQue
 }
 
 /// Returns the merged problems of all nodes, and warnings for those that did not respond.
-pub(crate) async fn cluster_wide(api: &Api) -> (Vec<Problem>, Vec<String>) {
-    let mut local_problems = unread_files(api).await;
-    local_problems.extend(mergeable_problems(api));
-    let (responses, warnings) =
-        peer_query::query_others::<Vec<Problem>>(api, REQUEST_KIND, Bytes::new(), "its problems").await;
-    let mut all = merge_problems(
-        local_problems.into_iter().chain(responses.into_iter().flat_map(|(_, remote)| remote)),
-    );
+pub(crate) async fn cluster_wide(api: &Api) -> (Vec<Problem>, Vec<MissingNode>) {
+    let (responses, warnings) = peer_query::ask_all(api, &Problems, &(), "its problems").await;
+    let mut all = merge_problems(responses.into_iter().flat_map(|(_, problems)| problems));
     all.extend(different_configurations(api));
     sort(&mut all);
     (all, warnings)

@@ -4,38 +4,37 @@
 use std::time::Duration;
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::api::delivery::{self, EndpointStatus};
-use crate::api::peer_query;
+use crate::api::peer_query::{self, NodeQuery};
 use crate::{Api, bad_request, respond_on_data_runtime};
 use self_telemetry::scale::{Load, Recommendation, TargetUtilization, counts_each_target_once};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "scale";
 /// The delay before the nodes are queried again because targets were moving.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long that is retried. The counts never agree while nodes discover different targets.
 const RETRY_PERIOD: Duration = Duration::from_millis(500);
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let api = api.clone();
-    cluster.on_request(REQUEST_KIND, move |_| {
-        let api = api.clone();
-        async move {
-            let data = api.data_runtime.clone();
-            let encode = move || {
-                serde_json::to_vec(&local_load(&api)).map(Bytes::from).map_err(|error| error.to_string())
-            };
-            data.spawn_blocking(encode).await.map_err(|error| error.to_string())?
-        }
-    });
+/// Returns a node's load.
+#[derive(Clone)]
+pub(crate) struct NodeLoad;
+
+impl PeerCall for NodeLoad {
+    const KIND: &str = "scale";
+    type Request = ();
+    type Response = cluster::Json<Load>;
+}
+
+impl NodeQuery for NodeLoad {
+    async fn respond(&self, api: &Api, (): &()) -> Result<Load, String> {
+        let endpoints = delivery::local_endpoints(&api.controller, &api.flows);
+        Ok(api.node.load(endpoints.iter().map(assumed_lag_seconds).max().unwrap_or(0)))
+    }
 }
 
 /// The query parameters.
@@ -67,7 +66,7 @@ async fn consistent_loads(api: &Api) -> Vec<Option<Load>> {
     let started = tokio::time::Instant::now();
     loop {
         let nodes = node_loads(api).await;
-        if counts_each_target_once(&nodes) != Some(false) || started.elapsed() >= RETRY_PERIOD {
+        if counts_each_target_once(&nodes) || started.elapsed() >= RETRY_PERIOD {
             return nodes;
         }
         tokio::time::sleep(RETRY_DELAY).await;
@@ -75,18 +74,8 @@ async fn consistent_loads(api: &Api) -> Vec<Option<Load>> {
 }
 
 async fn node_loads(api: &Api) -> Vec<Option<Load>> {
-    if api.cluster.is_none() {
-        // Reads all metrics, which may be many.
-        let api = api.clone();
-        return vec![api.data_runtime.clone().spawn_blocking(move || local_load(&api)).await.ok()];
-    }
-    let (responses, warnings) = peer_query::query_all(api, REQUEST_KIND, Bytes::new(), "its load").await;
-    responses.into_iter().map(|(_, load)| Some(load)).chain(warnings.iter().map(|_| None)).collect()
-}
-
-fn local_load(api: &Api) -> Load {
-    let endpoints = delivery::local_endpoints(&api.controller, &api.flows);
-    api.node.load(endpoints.iter().map(assumed_lag_seconds).max().unwrap_or(0))
+    let (responses, missing) = peer_query::ask_all(api, &NodeLoad, &(), "its load").await;
+    responses.into_iter().map(|(_, load)| Some(load)).chain(missing.iter().map(|_| None)).collect()
 }
 
 /// Returns the lag of an endpoint. It is unknown until the first delivery, because a process that starts

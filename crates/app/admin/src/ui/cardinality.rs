@@ -8,6 +8,7 @@ use super::page::{Column, Control, Field, Form, Inline, Line, Page, Part, Table,
 use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
 use crate::api::cardinality::{self, DEFAULT_LIMIT, Error, LabelRow, Report, Row, Saving, Selection};
+use crate::api::peer_query::MissingNode;
 use crate::api::selector;
 
 /// The minimum timeout for peer requests. A large node needs more time than for other pages.
@@ -41,7 +42,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     Page { title: "Cardinality".to_owned(), parts }
 }
 
-fn parts(report: &Report, warnings: Vec<String>, request: &PageRequest) -> Vec<Part> {
+fn parts(report: &Report, warnings: Vec<MissingNode>, request: &PageRequest) -> Vec<Part> {
     let mut parts = vec![
         summary(report, warnings.is_empty(), request),
         Part::Notes(partial_data_notes(warnings)),

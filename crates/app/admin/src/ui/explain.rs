@@ -7,6 +7,7 @@ use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
 use crate::api::cardinality::Error;
 use crate::api::diagnosis::diagnose;
+use crate::api::peer_query::MissingNode;
 use crate::diagnosis::{Diagnosis, MetricFate, Outcome, Stage, Step};
 
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
@@ -53,7 +54,7 @@ fn form(request: &PageRequest) -> Form {
     }
 }
 
-fn parts(diagnosis: &Diagnosis, warnings: Vec<String>, request: &PageRequest) -> Vec<Part> {
+fn parts(diagnosis: &Diagnosis, warnings: Vec<MissingNode>, request: &PageRequest) -> Vec<Part> {
     let result = &diagnosis.result;
     let mut details = vec![text(result.description())];
     details.extend((!result.remedy.is_empty()).then(|| text(&result.remedy)));

@@ -9,7 +9,7 @@ use crate::Api;
 use crate::api::log_sources::{
     self, LogSource, LogSourceFilter, LogSourceListing, LogSourceState, MAX_LISTED,
 };
-use crate::api::peer_query::PARTIAL_PREFIX;
+use crate::api::peer_query::MissingNode;
 
 /// Rows of a page.
 const PAGE_SIZE: usize = 100;
@@ -25,7 +25,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         state: LogSourceState::from_name(request.get("state")),
         rows: page_number * PAGE_SIZE,
     };
-    let listing = log_sources::cluster_wide(api, &filter).await;
+    let (listing, missing) = log_sources::cluster_wide(api, &filter).await;
 
     let reachable = listing.total.min(MAX_LISTED);
     let page_number = page_number.min(reachable.div_ceil(PAGE_SIZE).max(1));
@@ -46,7 +46,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
 
     let parts = vec![
         Part::Summary { title: title(&listing, request), details: details(api, &listing, request) },
-        Part::Notes(notes(&listing)),
+        Part::Notes(notes(&listing, &missing)),
         Part::Form(form(api, request)),
         Part::Table(table),
         Part::Pages(targets::pages(page_number, reachable, PAGE_SIZE, request)),
@@ -95,8 +95,8 @@ fn details(api: &Api, listing: &LogSourceListing, request: &PageRequest) -> Vec<
     lines
 }
 
-fn notes(listing: &LogSourceListing) -> Vec<String> {
-    let warnings = listing.warnings.iter().map(|warning| warning.trim_start_matches(PARTIAL_PREFIX));
+fn notes(listing: &LogSourceListing, missing: &[MissingNode]) -> Vec<String> {
+    let warnings = listing.warnings.iter().cloned().chain(missing.iter().map(MissingNode::to_string));
     let mut notes: Vec<String> = warnings.map(|warning| format!("{warning}.")).collect();
 
     if listing.total > MAX_LISTED {

@@ -49,7 +49,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 
 use crate::VERSION;
-use crate::api::{peer_query, watch};
+use crate::api::watch;
 use crate::{Api, respond_on_data_runtime};
 use html::PageFrame;
 pub(super) use overview::capitalize;
@@ -307,15 +307,12 @@ fn not_found_page() -> Page {
     Page { title: "Not found".to_owned(), parts: vec![summary] }
 }
 
-/// Converts warnings about unresponsive nodes to page notes.
-fn partial_data_notes(warnings: Vec<String>) -> Vec<String> {
-    let note = |warning: String| {
-        format!(
-            "{}. Lists and totals on this page exclude this node.",
-            warning.trim_start_matches(peer_query::PARTIAL_PREFIX)
-        )
-    };
-    warnings.into_iter().map(note).collect()
+/// Converts unresponsive nodes to page notes.
+fn partial_data_notes(missing: impl IntoIterator<Item = impl std::fmt::Display>) -> Vec<String> {
+    missing
+        .into_iter()
+        .map(|node| format!("{node}. Lists and totals on this page exclude this node."))
+        .collect()
 }
 
 fn frame<'a>(api: &'a Api, base: &'a str, path: &'a str, curl_command: String) -> PageFrame<'a> {

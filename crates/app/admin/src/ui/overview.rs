@@ -33,7 +33,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         None => describe_workload(api),
     })];
     details.extend(notices::hint(&without_effect));
-    let unreachable = overview.unreachable_nodes.iter().map(|node| node.message.clone()).collect();
+    let unreachable = overview.unreachable_nodes.iter().map(|node| &node.message);
     let titles = match overview.nodes {
         1 => ["Destinations", "Components"],
         _ => ["Destinations of this node", "Components on this node"],

@@ -62,12 +62,10 @@ pub struct Load {
     pub load: f64,
     /// Whether it prevents scaling down, because its memory is nearly full or its delivery lags.
     pub strained: bool,
-    /// Whether it applies backpressure for lack of memory, without lag. Earlier releases do not report it.
-    #[serde(default)]
+    /// Whether it applies backpressure for lack of memory, without lag.
     pub memory_pressure: bool,
-    /// The targets behind the load. Earlier releases do not report them.
-    #[serde(default)]
-    pub targets: Option<TargetCounts>,
+    /// The targets behind the load.
+    pub targets: TargetCounts,
 }
 
 /// How many targets a node's load is made of.
@@ -79,13 +77,11 @@ pub struct TargetCounts {
     pub known: usize,
 }
 
-/// Whether the responses count each target exactly once; `None` if a node does not report its targets. Nodes
-/// respond at different moments, so a moving target can be counted by no node or by two.
-pub fn counts_each_target_once(nodes: &[Option<Load>]) -> Option<bool> {
-    let targets: Vec<TargetCounts> =
-        nodes.iter().flatten().map(|node| node.targets).collect::<Option<_>>()?;
-    let discovered = targets.iter().map(|targets| targets.known).max()?;
-    Some(targets.iter().map(|targets| targets.counted).sum::<usize>() == discovered)
+/// Whether the responses count each target exactly once. Nodes respond at different moments, so a moving
+/// target can be counted by no node or by two.
+pub fn counts_each_target_once(nodes: &[Option<Load>]) -> bool {
+    let targets = || nodes.iter().flatten().map(|node| node.targets);
+    targets().map(|targets| targets.known).max() == Some(targets().map(|targets| targets.counted).sum())
 }
 
 /// This node.
@@ -120,7 +116,7 @@ impl Node {
             load: if memory_pressure { load_under_pressure(load) } else { load },
             strained: memory::budget().is_short() || lag_seconds > MAX_LAG_SECONDS,
             memory_pressure,
-            targets: Some(targets),
+            targets,
         }
     }
 
@@ -198,9 +194,10 @@ impl Recommendation {
         let reported: f64 = responses.iter().map(|node| node.load).sum();
         // A silent node is assumed to have the mean load, unless the others have all targets, as when it is
         // starting or has handed over.
-        let sum = match counts_each_target_once(nodes) {
-            Some(true) => reported,
-            _ => reported / responses.len().max(1) as f64 * node_count,
+        let sum = if counts_each_target_once(nodes) {
+            reported
+        } else {
+            reported / responses.len().max(1) as f64 * node_count
         };
         let strained = responses.iter().filter(|node| node.strained).count();
         let unresponsive = nodes.len() - responses.len();
@@ -273,7 +270,8 @@ mod tests {
     use super::*;
 
     fn node(load: f64) -> Option<Load> {
-        Some(Load { load, ..Load::default() })
+        // The targets that it has discovered are on other nodes.
+        Some(Load { load, targets: TargetCounts { counted: 0, known: 1 }, ..Load::default() })
     }
 
     fn recommend(nodes: &[Option<Load>]) -> Recommendation {
@@ -343,7 +341,7 @@ mod tests {
 
     #[test]
     fn memory_pressure_adds_a_node() {
-        let pressured = Some(Load { load: 1.0, strained: true, memory_pressure: true, targets: None });
+        let pressured = Some(Load { load: 1.0, strained: true, memory_pressure: true, ..Load::default() });
         let recommendation = recommend(&[node(0.1), node(0.1), pressured]);
         assert_eq!(recommendation.desired_replicas, 4);
         assert!(recommendation.reason.contains("memory pressure"), "{}", recommendation.reason);
@@ -354,7 +352,7 @@ mod tests {
         let mut nodes = 1;
         for _ in 0..20 {
             let load = load_under_pressure(0.6 / nodes as f64);
-            let pressured = Some(Load { load, strained: true, memory_pressure: true, targets: None });
+            let pressured = Some(Load { load, strained: true, memory_pressure: true, ..Load::default() });
             nodes = recommend(&vec![pressured; nodes]).desired_replicas as usize;
         }
         assert_eq!(nodes, 4);
@@ -363,12 +361,11 @@ mod tests {
     #[test]
     fn detects_responses_sampled_during_a_move() {
         let with = |load, counted| {
-            Some(Load { load, targets: Some(TargetCounts { counted, known: 10 }), ..Load::default() })
+            Some(Load { load, targets: TargetCounts { counted, known: 10 }, ..Load::default() })
         };
-        assert_eq!(counts_each_target_once(&[with(1.0, 5), with(1.0, 5)]), Some(true));
-        assert_eq!(counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]), Some(false));
-        assert_eq!(counts_each_target_once(&[with(1.0, 5), with(2.0, 10)]), Some(false));
-        assert_eq!(counts_each_target_once(&[with(1.0, 5), node(1.0)]), None);
+        assert!(counts_each_target_once(&[with(1.0, 5), with(1.0, 5)]));
+        assert!(!counts_each_target_once(&[with(1.0, 5), with(0.0, 0)]));
+        assert!(!counts_each_target_once(&[with(1.0, 5), with(2.0, 10)]));
         assert_eq!(recommend(&[with(7.0, 10), None]).load, 7.0, "the unresponsive node has no targets");
         assert_eq!(recommend(&[with(3.5, 5), None]).load, 7.0);
     }

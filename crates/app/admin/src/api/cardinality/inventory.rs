@@ -8,7 +8,7 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
-use cluster::Cluster;
+use cluster::{Cluster, PeerCall};
 use futures_util::StreamExt as _;
 use hashbrown::HashSet;
 use metric_inventory::{Inventory, MAX_VALUES, Metric, Reduction, Request, Trait};
@@ -18,9 +18,9 @@ use prometheus_components::remote_write::sent::{Endpoints, SentLayout, WriterReg
 use serde::{Deserialize, Serialize};
 
 use super::sketch::{SKETCH_BYTES, Sketch, mix};
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime};
 
-const REQUEST_KIND: &str = "inventory";
 /// The number of concurrent peer requests. Each response may be megabytes in size.
 const MAX_CONCURRENT_REQUESTS: usize = 4;
 /// The typical memory of a metric, including its encoding.
@@ -34,18 +34,24 @@ struct Share {
     aggregates: BTreeMap<String, Sketch>,
 }
 
-pub(super) fn register_peer_handler(api: &Api, cluster: &Cluster) {
-    let writers = api.cardinality.writers.clone();
-    let data = api.data_runtime.clone();
+/// Returns a node's share of the inventory.
+#[derive(Clone)]
+struct TakeInventory;
 
-    cluster.on_request(REQUEST_KIND, move |body: Bytes| {
-        let writers = writers.clone();
-        let response = data.spawn_blocking(move || {
-            let request = serde_json::from_slice(&body).map_err(|error| error.to_string())?;
-            serde_json::to_vec(&scan(&writers, &request)?).map(Bytes::from).map_err(|error| error.to_string())
-        });
-        async move { response.await.map_err(|error| error.to_string())? }
-    });
+impl PeerCall for TakeInventory {
+    const KIND: &str = "inventory";
+    type Request = cluster::Json<Request>;
+    type Response = cluster::Json<Share>;
+}
+
+impl NodeQuery for TakeInventory {
+    async fn respond(&self, api: &Api, request: &Request) -> Result<Share, String> {
+        scan(&api.cardinality.writers, request)
+    }
+}
+
+pub(super) fn register_peer_handler(api: &Api, cluster: &Cluster) {
+    peer_query::serve(api, cluster, TakeInventory);
 }
 
 /// Handles the route. It changes nothing, but its request is too large for a URL.
@@ -63,7 +69,7 @@ pub(crate) async fn post_inventory(State(api): State<Api>, body: Bytes) -> Respo
 
     let data = api.data_runtime.clone();
     let response = async move {
-        match cluster_wide(&api, request, body).await {
+        match cluster_wide(&api, &request).await {
             Ok(data) => Json(Success { status: "success", data }).into_response(),
             Err(error) => error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error),
         }
@@ -72,15 +78,13 @@ pub(crate) async fn post_inventory(State(api): State<Api>, body: Bytes) -> Respo
 }
 
 /// Fails if any node does, because its series could forbid a rule.
-async fn cluster_wide(api: &Api, request: Request, body: Bytes) -> Result<Inventory, String> {
-    let writers = api.cardinality.writers.clone();
-    let local = api.data_runtime.spawn_blocking(move || scan(&writers, &request));
-    let Share { mut inventory, mut aggregates } = local.await.map_err(|error| error.to_string())??;
+async fn cluster_wide(api: &Api, request: &Request) -> Result<Inventory, String> {
+    let Share { mut inventory, mut aggregates } = TakeInventory.respond(api, request).await?;
 
     if let Some(cluster) = &api.cluster {
         let names: Vec<String> =
             cluster.peers().iter().filter(|peer| !peer.is_self).map(|peer| peer.name.clone()).collect();
-        let requests = names.into_iter().map(|name| request_share(cluster, name, body.clone()));
+        let requests = names.into_iter().map(|name| request_share(cluster, name, request));
         let mut shares = futures_util::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS);
 
         inventory.is_clustered = true;
@@ -99,11 +103,9 @@ async fn cluster_wide(api: &Api, request: Request, body: Bytes) -> Result<Invent
     Ok(inventory)
 }
 
-async fn request_share(cluster: &Cluster, peer: String, body: Bytes) -> Result<Share, String> {
-    let response = cluster.request(&peer, REQUEST_KIND, body).await.map_err(|error| error.to_string());
-    let share = response.and_then(|bytes| serde_json::from_slice(&bytes).map_err(|error| error.to_string()));
-
-    share.map_err(|error| format!("{peer} did not report its metrics: {error}"))
+async fn request_share(cluster: &Cluster, peer: String, request: &Request) -> Result<Share, String> {
+    let share = cluster.calls().ask(&TakeInventory, &peer, request).await;
+    share.map_err(|error| MissingNode::new(&peer, "its metrics", error).to_string())
 }
 
 /// Returns this node's share. It blocks.

@@ -16,18 +16,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::Json;
-use axum::body::Bytes;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::{Cluster, PeerCall};
 use parking_lot::Mutex;
 use prometheus_components::remote_write::sent::WriterRegistry;
 use scrape::TargetRegistry;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, response_memory, success};
 use report::Context;
 pub(crate) use report::{LabelRow, Report, Saving};
@@ -35,12 +34,6 @@ pub(crate) use selection::Selection;
 pub(crate) use summary::Row;
 use summary::{MAX_ROWS, Summary};
 
-/// The kind of the peer request.
-const REQUEST_KIND: &str = "cardinality";
-/// The same for sent series. 1.0.0 would ignore the stage, and count other series.
-const SENT_REQUEST_KIND: &str = "cardinality.sent";
-/// The same with a selector, which 1.1.0 would ignore.
-const SELECTOR_REQUEST_KIND: &str = "cardinality.selector";
 /// The default length of each list.
 pub(crate) const DEFAULT_LIMIT: usize = 20;
 /// The approximate memory of a large peer response.
@@ -94,26 +87,41 @@ impl Cardinality {
     }
 }
 
-/// Registers the handler for peer requests.
+/// Counts a node's scraped series.
+struct CountScraped;
+
+impl PeerCall for CountScraped {
+    const KIND: &str = "cardinality";
+    type Request = cluster::Json<Selection>;
+    type Response = cluster::Json<Summary>;
+}
+
+/// The same for sent series.
+struct CountSent;
+
+impl PeerCall for CountSent {
+    const KIND: &str = "cardinality.sent";
+    type Request = cluster::Json<Selection>;
+    type Response = cluster::Json<Summary>;
+}
+
+/// The same with a selector.
+struct CountSelected;
+
+impl PeerCall for CountSelected {
+    const KIND: &str = "cardinality.selector";
+    type Request = cluster::Json<Selection>;
+    type Response = cluster::Json<Summary>;
+}
+
+/// Registers the handlers for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let (cardinality, targets) = (api.cardinality.clone(), api.targets.clone());
-    let data = api.data_runtime.clone();
-    let handler = move |request: Bytes| {
-        let (cardinality, targets, data) = (cardinality.clone(), targets.clone(), data.clone());
-        async move {
-            let respond = move || -> Result<Bytes, String> {
-                let selection: Selection =
-                    serde_json::from_slice(&request).map_err(|error| error.to_string())?;
-                let summary = cardinality.local(&targets, &selection)?;
-                serde_json::to_vec(&summary).map(Bytes::from).map_err(|error| error.to_string())
-            };
-            data.spawn_blocking(respond).await.map_err(|error| error.to_string())?
-        }
-    };
+    let count = move |selection| Ok(cardinality.local(&targets, &selection)?);
 
-    cluster.on_request(REQUEST_KIND, handler.clone());
-    cluster.on_request(SELECTOR_REQUEST_KIND, handler.clone());
-    cluster.on_request(SENT_REQUEST_KIND, handler);
+    cluster.calls().serve_blocking(&CountScraped, &api.data_runtime, count.clone());
+    cluster.calls().serve_blocking(&CountSent, &api.data_runtime, count.clone());
+    cluster.calls().serve_blocking(&CountSelected, &api.data_runtime, count);
     inventory::register_peer_handler(api, cluster);
 }
 
@@ -130,7 +138,7 @@ pub(crate) async fn cluster_wide(
     api: &Api,
     selection: &Selection,
     limit: usize,
-) -> Result<(Report, Vec<String>), Error> {
+) -> Result<(Report, Vec<MissingNode>), Error> {
     selection.validate().map_err(Error::Invalid)?;
     if !(1..=MAX_ROWS).contains(&limit) {
         return Err(Error::Invalid(format!("limit must be between 1 and {MAX_ROWS}")));
@@ -166,26 +174,25 @@ pub(crate) async fn cluster_wide(
 struct Count {
     summary: Summary,
     nodes: usize,
-    warnings: Vec<String>,
+    warnings: Vec<MissingNode>,
 }
 
 async fn count(api: &Api, selection: &Selection) -> Result<Count, Error> {
-    let kind = if !selection.selector.is_empty() {
-        SELECTOR_REQUEST_KIND
-    } else if selection.is_sent() {
-        SENT_REQUEST_KIND
-    } else {
-        REQUEST_KIND
-    };
+    const SUBJECT: &str = "its series";
+
     let peers = api.cluster.as_ref().map_or(0, |cluster| cluster.peers().len().saturating_sub(1));
     let _reservation = response_memory::reserve(memory::budget(), peers * PEER_RESPONSE_BYTES)
         .map_err(|error| Error::Unavailable(error.to_string()))?;
-    let body = serde_json::to_vec(selection).map_err(|error| Error::Invalid(error.to_string()))?;
     // The local scan runs while the peers run theirs.
     let (cardinality, targets, own) = (api.cardinality.clone(), api.targets.clone(), selection.clone());
     let local = api.data_runtime.spawn_blocking(move || cardinality.local(&targets, &own));
-    let (responses, warnings) =
-        peer_query::query_others::<Summary>(api, kind, body.into(), "its series").await;
+    let (responses, warnings) = if !selection.selector.is_empty() {
+        peer_query::ask_others(api, &CountSelected, selection, SUBJECT).await
+    } else if selection.is_sent() {
+        peer_query::ask_others(api, &CountSent, selection, SUBJECT).await
+    } else {
+        peer_query::ask_others(api, &CountScraped, selection, SUBJECT).await
+    };
     let local = local.await.map_err(|error| Error::Unavailable(error.to_string()))?;
     let mut summary = local.map_err(Error::Unavailable)?;
     let nodes = responses.len() + 1;

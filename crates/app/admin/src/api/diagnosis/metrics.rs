@@ -16,6 +16,7 @@ use super::unscraped::{self, Cause, Likelihood, MAX_OTHER_CAUSES};
 use super::{Question, discovery, monitors, scraped};
 use crate::Api;
 use crate::api::listing::{self, TargetFilter};
+use crate::api::peer_query::MissingNode;
 use crate::ui::number;
 
 /// A program that reports on pods other than its own.
@@ -36,7 +37,7 @@ static REPORTERS: [Reporter; 2] = [
 pub(super) struct MetricsFinding {
     pub diagnosis: Diagnosis,
     /// One for each node that did not respond.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<MissingNode>,
     /// What remains to be checked.
     pub pushes: Pushes,
 }

@@ -41,7 +41,7 @@ use serde_json::json;
 use tokio::sync::Semaphore;
 
 use crate::api::cardinality::Error;
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
 use items::{Finding, ItemSignal};
 use metrics::MetricsFinding;
@@ -57,7 +57,7 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 static RUNNING: Semaphore = Semaphore::const_new(1);
 
 /// A diagnosis, and warnings about unresponsive nodes.
-type Explanation = (Diagnosis, Vec<String>);
+type Explanation = (Diagnosis, Vec<MissingNode>);
 
 /// The query of a request.
 #[derive(Default, Deserialize)]
@@ -137,10 +137,10 @@ impl Question {
 
 /// Registers the handlers for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    peer_query::serve(api, cluster, survey::REQUEST_KIND, survey::local);
-    peer_query::serve(api, cluster, trace::REQUEST_KIND, trace::local);
-    peer_query::serve(api, cluster, trace::RELATED_REQUEST_KIND, trace::local_related);
-    peer_query::serve(api, cluster, response::REQUEST_KIND, response::local);
+    peer_query::serve(api, cluster, survey::SurveyNode);
+    peer_query::serve(api, cluster, trace::TraceTarget);
+    peer_query::serve(api, cluster, trace::TraceRelated);
+    peer_query::serve(api, cluster, response::FetchResponse);
     items::register_peer_handlers(api, cluster);
 }
 

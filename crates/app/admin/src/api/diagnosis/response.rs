@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
+use cluster::PeerCall;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::job::TargetRef;
 use crate::Api;
-use crate::api::peer_query;
+use crate::api::peer_query::{self, NodeQuery};
 
-/// The kind of the peer request.
-pub(super) const REQUEST_KIND: &str = "explain.response";
 /// The size of the displayed part of a response, which is about 10,000 lines.
 pub(super) const MAX_BYTES: usize = 1 << 20;
 /// The number of requests outside the schedule that a node sends at once.
@@ -43,16 +42,32 @@ pub(super) async fn acquire_permit() -> Result<SemaphorePermit<'static>, String>
 
 /// Fetches the response on `node`. The caller must have checked that the client may use live debugging.
 pub(crate) async fn on_node(api: &Api, node: &str, target: TargetRef) -> Result<TargetResponse, String> {
-    peer_query::call(api, node, REQUEST_KIND, target, local).await
+    peer_query::ask(api, &FetchResponse, node, &target).await
 }
 
-pub(super) async fn local(api: Api, target: TargetRef) -> Result<TargetResponse, String> {
+/// Fetches a target's response on its owner.
+#[derive(Clone)]
+pub(super) struct FetchResponse;
+
+impl PeerCall for FetchResponse {
+    const KIND: &str = "explain.response";
+    type Request = cluster::Json<TargetRef>;
+    type Response = cluster::Json<TargetResponse>;
+}
+
+impl NodeQuery for FetchResponse {
+    async fn respond(&self, api: &Api, target: &TargetRef) -> Result<TargetResponse, String> {
+        local(api, target).await
+    }
+}
+
+async fn local(api: &Api, target: &TargetRef) -> Result<TargetResponse, String> {
     // The credentials are this node's, so a peer's setting is not enough.
     if !api.controller.live_debugging().unwrap_or(api.is_loopback) {
         return Err(format!("live debugging is disabled on {}", api.name));
     }
 
-    let (target, inspector) = target.find_owned(&api)?;
+    let (target, inspector) = target.find_owned(api)?;
     let _permit = acquire_permit().await?;
     let response = inspector.response(&target, MAX_BYTES).await.map_err(|error| error.to_string())?;
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use cluster::Cluster;
+use cluster::{Cluster, PeerCall};
 use model::Layout;
 use prometheus_components::remote_write::sent::Endpoints;
 use scrape::{Health, Target, TargetStatus};
@@ -20,10 +20,8 @@ use super::sent::{self, Sent, WriterSearch};
 use super::subject::Subject;
 use super::{Question, exporter, rejections, series};
 use crate::Api;
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 
-/// The kind of the peer request.
-pub(super) const REQUEST_KIND: &str = "explain.survey";
 /// How long a node searches its targets, and then its writers. Both fit into the timeout for a peer.
 const TIME_LIMIT: Duration = Duration::from_millis(750);
 /// The number of jobs whose targets are counted separately, which bounds a response to less than 1 MiB.
@@ -135,16 +133,33 @@ impl Survey {
     }
 }
 
-/// Surveys all nodes. Returns a warning for each one that does not respond, and records it as a gap.
-pub(super) async fn cluster_wide(api: &Api, question: &Question) -> (Survey, Vec<String>) {
+/// Surveys a node.
+#[derive(Clone)]
+pub(super) struct SurveyNode;
+
+impl PeerCall for SurveyNode {
+    const KIND: &str = "explain.survey";
+    type Request = cluster::Json<Question>;
+    type Response = cluster::Json<Survey>;
+}
+
+impl NodeQuery for SurveyNode {
+    async fn respond(&self, api: &Api, question: &Question) -> Result<Survey, String> {
+        local(api.clone(), question.clone()).await
+    }
+}
+
+/// Surveys all nodes. Returns those that do not respond, and records each as a gap.
+pub(super) async fn cluster_wide(api: &Api, question: &Question) -> (Survey, Vec<MissingNode>) {
+    const SUBJECT: &str = "what it sends";
+
+    // In a task, the search of this node does not use up the timeout of its peers.
     let own = api.data_runtime.spawn(local(api.clone(), question.clone()));
-    let body = serde_json::to_vec(question).unwrap_or_default();
-    let (responses, mut warnings) =
-        peer_query::query_others::<Survey>(api, REQUEST_KIND, body.into(), "what it sends").await;
+    let (responses, mut warnings) = peer_query::ask_others(api, &SurveyNode, question, SUBJECT).await;
 
     let mut survey =
         own.await.map_err(|error| error.to_string()).and_then(|own| own).unwrap_or_else(|error| {
-            warnings.push(format!("{} did not report what it sends: {error}", api.name));
+            warnings.push(MissingNode::new(&api.name, SUBJECT, error));
             Survey::default()
         });
     responses.into_iter().for_each(|(_, response)| survey.merge(response));
@@ -155,9 +170,9 @@ pub(super) async fn cluster_wide(api: &Api, question: &Question) -> (Survey, Vec
     (survey, warnings)
 }
 
-/// Converts a warning about a node to a gap.
-pub(super) fn silent_node(warning: &str) -> Step {
-    Step::new(Stage::Owner, Outcome::Unconfirmed, warning.trim_start_matches(peer_query::PARTIAL_PREFIX))
+/// Converts a missing node to a gap.
+pub(super) fn silent_node(missing: &MissingNode) -> Step {
+    Step::new(Stage::Owner, Outcome::Unconfirmed, missing.to_string())
         .with_remedy("Check the node with collector cluster nodes, and retry.")
 }
 
@@ -174,7 +189,7 @@ pub(super) fn lost_nodes(api: &Api) -> Gaps {
 }
 
 /// Surveys this node.
-pub(super) async fn local(api: Api, question: Question) -> Result<Survey, String> {
+async fn local(api: Api, question: Question) -> Result<Survey, String> {
     let components = api.controller.components();
     let rejections = rejections::local(&api, &components).await;
 

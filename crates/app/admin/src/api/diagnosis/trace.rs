@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cluster::PeerCall;
 use model::labels::METRIC_NAME;
 use model::relabel::{Action, Config, Rules};
 use model::{Batch, Layout, SeriesRef};
@@ -19,14 +20,11 @@ use super::subject::Subject;
 use super::suggestions::Suggestions;
 use super::tally::Tally;
 use super::{exporter, rejections, response, timestamps};
-use crate::api::{delivery, peer_query};
+use crate::api::delivery;
+use crate::api::peer_query::{self, NodeQuery};
 use crate::ui::{count, number};
 use crate::{Api, advice};
 
-/// The kind of the peer request.
-pub(super) const REQUEST_KIND: &str = "explain.trace";
-/// The same for the series about a subject, which 1.2.0 would ignore.
-pub(super) const RELATED_REQUEST_KIND: &str = "explain.related";
 /// How long the series of one target are followed.
 const TIME_LIMIT: Duration = Duration::from_secs(1);
 /// The number of series that are followed however busy the node is.
@@ -71,19 +69,19 @@ impl Trace {
 
 /// Traces a target on `node`.
 pub(crate) async fn on_node(api: &Api, node: &str, request: TraceRequest) -> Trace {
-    let url = request.target.url.clone();
-    let result = peer_query::call(api, node, REQUEST_KIND, request, local).await;
+    let url = &request.target.url;
+    let result = peer_query::ask(api, &TraceTarget, node, &request).await;
 
-    result.unwrap_or_else(|error| Trace::ending_at(unreachable_owner(node, &url, &error)))
+    result.unwrap_or_else(|error| Trace::ending_at(unreachable_owner(node, url, &error)))
 }
 
 /// Traces those series of a target on `node` that describe `subject`.
 pub(super) async fn related_on_node(api: &Api, node: &str, trace: TraceRequest, subject: &str) -> Trace {
-    let url = trace.target.url.clone();
     let request = RelatedRequest { trace, subject: subject.to_owned() };
-    let result = peer_query::call(api, node, RELATED_REQUEST_KIND, request, local_related).await;
+    let url = &request.trace.target.url;
+    let result = peer_query::ask(api, &TraceRelated, node, &request).await;
 
-    result.unwrap_or_else(|error| Trace::ending_at(unreachable_owner(node, &url, &error)))
+    result.unwrap_or_else(|error| Trace::ending_at(unreachable_owner(node, url, &error)))
 }
 
 pub(super) fn unreachable_owner(node: &str, url: &str, error: &str) -> Step {
@@ -95,17 +93,39 @@ pub(super) fn unreachable_owner(node: &str, url: &str, error: &str) -> Step {
     .with_remedy("Check the node with collector cluster nodes, and retry.")
 }
 
-/// Traces a target that this node scrapes.
-pub(super) async fn local(api: Api, request: TraceRequest) -> Result<Trace, String> {
-    trace(&api, &request, None).await
+/// Traces a target on its owner.
+#[derive(Clone)]
+pub(super) struct TraceTarget;
+
+impl PeerCall for TraceTarget {
+    const KIND: &str = "explain.trace";
+    type Request = cluster::Json<TraceRequest>;
+    type Response = cluster::Json<Trace>;
 }
 
-/// Like [`local`], for the series that describe a subject.
-pub(super) async fn local_related(api: Api, request: RelatedRequest) -> Result<Trace, String> {
-    let query = TargetQuery::parse(&request.subject)?;
-    let subject = Subject::for_series(&query, &request.subject);
+impl NodeQuery for TraceTarget {
+    async fn respond(&self, api: &Api, request: &TraceRequest) -> Result<Trace, String> {
+        trace(api, request, None).await
+    }
+}
 
-    trace(&api, &request.trace, Some(&subject)).await
+/// Like [`TraceTarget`], for the series that describe a subject.
+#[derive(Clone)]
+pub(super) struct TraceRelated;
+
+impl PeerCall for TraceRelated {
+    const KIND: &str = "explain.related";
+    type Request = cluster::Json<RelatedRequest>;
+    type Response = cluster::Json<Trace>;
+}
+
+impl NodeQuery for TraceRelated {
+    async fn respond(&self, api: &Api, request: &RelatedRequest) -> Result<Trace, String> {
+        let query = TargetQuery::parse(&request.subject)?;
+        let subject = Subject::for_series(&query, &request.subject);
+
+        trace(api, &request.trace, Some(&subject)).await
+    }
 }
 
 async fn trace(api: &Api, request: &TraceRequest, subject: Option<&Subject<'_>>) -> Result<Trace, String> {

@@ -10,17 +10,15 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
-use cluster::Cluster;
+use cluster::PeerCall;
 use parking_lot::Mutex;
 use serde_json::json;
 
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, respond_on_data_runtime, success};
 use recorder::Recorder;
 use timeline::{MAX_EVENTS, Timeline};
 
-/// The kind of the peer request, whose body is the maximum number of events.
-const REQUEST_KIND: &str = "history";
 /// The interval between readings. A shorter problem can be missed.
 const READING_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of events in the responses of all peers together, which bounds the memory of a request.
@@ -71,21 +69,27 @@ pub(crate) struct Excerpt {
     omitted_until_ms: Option<u64>,
 }
 
-/// Registers the handler for peer requests.
-pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    peer_query::serve(api, cluster, REQUEST_KIND, respond);
+/// Returns up to the requested number of a node's events.
+#[derive(Clone)]
+pub(crate) struct NodeHistory;
+
+impl PeerCall for NodeHistory {
+    const KIND: &str = "history";
+    type Request = cluster::Json<usize>;
+    type Response = cluster::Json<Excerpt>;
 }
 
-async fn respond(api: Api, limit: usize) -> Result<Excerpt, String> {
-    Ok(api.history.excerpt(limit))
+impl NodeQuery for NodeHistory {
+    async fn respond(&self, api: &Api, limit: &usize) -> Result<Excerpt, String> {
+        Ok(api.history.excerpt(*limit))
+    }
 }
 
 /// Returns up to `limit` events of all nodes, and warnings for the nodes that did not respond.
-pub(crate) async fn excerpt(api: &Api, limit: usize) -> (Excerpt, Vec<String>) {
+pub(crate) async fn excerpt(api: &Api, limit: usize) -> (Excerpt, Vec<MissingNode>) {
     let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len().max(1));
-    let body = limit.min(MAX_FETCHED_EVENTS / nodes).to_string();
-    let (responses, warnings) =
-        peer_query::query_others::<Excerpt>(api, REQUEST_KIND, body.into(), "its history").await;
+    let peer_limit = limit.min(MAX_FETCHED_EVENTS / nodes);
+    let (responses, warnings) = peer_query::ask_others(api, &NodeHistory, &peer_limit, "its history").await;
 
     let mut all = api.history.excerpt(limit);
     for (_, remote) in responses {
@@ -99,7 +103,7 @@ pub(crate) async fn excerpt(api: &Api, limit: usize) -> (Excerpt, Vec<String>) {
 }
 
 /// Like [`excerpt`], with as many events as possible.
-pub(crate) async fn cluster_wide(api: &Api) -> (Timeline, Vec<String>) {
+pub(crate) async fn cluster_wide(api: &Api) -> (Timeline, Vec<MissingNode>) {
     let (Excerpt { mut timeline, omitted_until_ms }, warnings) = excerpt(api, MAX_EVENTS).await;
 
     timeline.mark_incomplete_before(omitted_until_ms.unwrap_or_default());

@@ -138,8 +138,7 @@ impl Group {
     fn title(&self) -> String {
         let problem = &self.problem;
         if let Some(down) = problem.down {
-            let named = problem.causes.first().and_then(targets_title);
-            return named.unwrap_or_else(|| problems::describe_down(down));
+            return problem.causes.first().map_or_else(|| problems::describe_down(down), targets_title);
         }
         if !problem.receivers.is_empty() {
             return receivers_title(problem);
@@ -171,8 +170,7 @@ impl Group {
     }
 }
 
-/// Returns `None` if only nodes of earlier releases, which send no names, have reported the targets.
-fn targets_title(cause: &FailureCause) -> Option<String> {
+fn targets_title(cause: &FailureCause) -> String {
     let mut names = Vec::from_iter(cause.names.iter().cloned());
 
     // A full list may be truncated.
@@ -185,11 +183,10 @@ fn targets_title(cause: &FailureCause) -> Option<String> {
     let exceeds_limit = cause.advice.as_deref() == Some(advice::SCRAPE_LIMIT);
 
     match names.as_slice() {
-        [] => None,
-        [name] if exceeds_limit => Some(format!("{name} exceeds a scrape limit")),
-        names if exceeds_limit => Some(format!("{} exceed a scrape limit", enumerate(names))),
-        [name] => Some(format!("{name} is down")),
-        names => Some(format!("{} are down", enumerate(names))),
+        [name] if exceeds_limit => format!("{name} exceeds a scrape limit"),
+        names if exceeds_limit => format!("{} exceed a scrape limit", enumerate(names)),
+        [name] => format!("{name} is down"),
+        names => format!("{} are down", enumerate(names)),
     }
 }
 

@@ -13,11 +13,12 @@ use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
 use serde_json::json;
 
+use crate::api::delivery;
 use crate::api::flows::{self, Flow, FlowSummary};
+use crate::api::peer_query::{self, MissingNode};
 use crate::api::problems::{self, Problem};
-use crate::api::{delivery, peer_query};
 use crate::ui::{capitalize, count};
-use crate::{Api, not_ready_reason, respond_on_data_runtime, success};
+use crate::{Api, not_ready_reason, respond_on_data_runtime, success_with_warnings};
 use report::{OverallState, Overview, SignalFlow, UnreachableNode};
 
 /// The signal of each kind of item, in the order of the rows.
@@ -48,9 +49,9 @@ pub(crate) async fn get(State(api): State<Api>) -> Response {
     let response = async move {
         let overview = cluster_wide(&api).await;
 
-        let warning = |node: &UnreachableNode| format!("{}{}", peer_query::PARTIAL_PREFIX, node.message);
-        let warnings = overview.unreachable_nodes.iter().map(warning).collect();
-        Json(success(json!(overview), warnings)).into_response()
+        let missing = overview.unreachable_nodes.iter().map(|node| &node.message);
+        let warnings = missing.map(peer_query::partial_warning).collect();
+        Json(success_with_warnings(json!(overview), warnings)).into_response()
     };
     respond_on_data_runtime(&data, response).await
 }
@@ -124,14 +125,12 @@ fn signals(api: &Api, mut steps: BTreeMap<String, BTreeMap<u64, Flow>>) -> Vec<S
 }
 
 /// Lists each node once, although it usually misses all requests.
-fn unreachable_nodes<'a>(warnings: impl Iterator<Item = &'a String>) -> Vec<UnreachableNode> {
-    let messages = warnings.map(|warning| warning.trim_start_matches(peer_query::PARTIAL_PREFIX));
-    let by_name: BTreeMap<&str, &str> =
-        messages.map(|message| (peer_query::node_of_warning(message), message)).collect();
+fn unreachable_nodes<'a>(missing: impl Iterator<Item = &'a MissingNode>) -> Vec<UnreachableNode> {
+    let by_name: BTreeMap<&str, &MissingNode> = missing.map(|missing| (&*missing.node, missing)).collect();
 
     by_name
         .into_iter()
-        .map(|(name, message)| UnreachableNode { name: name.to_owned(), message: message.to_owned() })
+        .map(|(name, missing)| UnreachableNode { name: name.to_owned(), message: missing.to_string() })
         .collect()
 }
 

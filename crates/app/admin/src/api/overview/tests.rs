@@ -114,8 +114,8 @@ fn headline_names_every_impairment() {
 
 #[test]
 fn node_that_misses_both_requests_is_listed_once() {
-    let warnings = ["its throughput", "its problems"]
-        .map(|subject| format!("{}n-2 did not report {subject}: timeout", peer_query::PARTIAL_PREFIX));
+    let warnings =
+        ["its throughput", "its problems"].map(|subject| MissingNode::new("n-2", subject, "timeout"));
 
     let overview = Overview { unreachable_nodes: unreachable_nodes(warnings.iter()), ..Overview::default() };
 

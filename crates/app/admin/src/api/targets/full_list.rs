@@ -2,15 +2,16 @@
 
 use std::io::{self, Write};
 
+use axum::body::Bytes;
 use axum::response::Response;
 use cluster::Cluster;
 use scrape::PoolTargets;
 use serde_json::{Map, Value, json};
 
-use super::pages::{PAGE_SIZE, Page, PageRequest, PoolTarget, REQUEST_KIND, TargetFormat, local_targets};
+use super::pages::{FetchPage, PAGE_SIZE, Page, PageRequest, PoolTarget, TargetFormat, local_targets};
 use super::unowned::{Fingerprint, ScrapedTargets};
 use super::{TargetsQuery, labels_json, too_large, with_owner};
-use crate::api::peer_query::{self, PARTIAL_PREFIX};
+use crate::api::peer_query::{self, MissingNode};
 use crate::api::target_fields::TargetIdentity;
 use crate::response_stream::{self, write_element};
 use crate::{Api, response_memory};
@@ -32,7 +33,7 @@ pub(super) async fn respond(api: Api, query: TargetsQuery) -> Response {
     let runtime = api.data_runtime.clone();
     response_stream::json(&runtime, move |out| {
         let _reservation = reservation;
-        ListWriter { api: &api, query: &query, out, written: 0, scraped: Vec::new(), warnings: Vec::new() }
+        ListWriter { api: &api, query: &query, out, written: 0, scraped: Vec::new(), missing: Vec::new() }
             .write()
     })
     .await
@@ -45,7 +46,7 @@ struct ListWriter<'a> {
     /// The number of active targets so far.
     written: usize,
     scraped: Vec<Fingerprint>,
-    warnings: Vec<String>,
+    missing: Vec<MissingNode>,
 }
 
 impl ListWriter<'_> {
@@ -66,8 +67,9 @@ impl ListWriter<'_> {
         }
 
         self.out.write_all(br#"]},"status":"success""#)?;
-        if !self.warnings.is_empty() {
-            write!(self.out, r#","warnings":{}"#, json!(self.warnings))?;
+        if !self.missing.is_empty() {
+            let warnings: Value = self.missing.iter().map(peer_query::partial_warning).collect();
+            write!(self.out, r#","warnings":{warnings}"#)?;
         }
         self.out.write_all(b"}")
     }
@@ -84,7 +86,7 @@ impl ListWriter<'_> {
         self.write_peers(cluster)?;
 
         // A node that has not responded may own any of the others.
-        if self.warnings.is_empty() {
+        if self.missing.is_empty() {
             let mut scraped = std::mem::take(&mut self.scraped);
             scraped.extend(owned.iter().map(Fingerprint::of_local));
             self.write_unowned(pools, &ScrapedTargets::new(scraped))?;
@@ -124,39 +126,31 @@ impl ListWriter<'_> {
 
     fn write_peers(&mut self, cluster: &Cluster) -> io::Result<()> {
         let limit = (FIRST_PAGES_SIZE / cluster.peers().len().max(1)).clamp(1, PAGE_SIZE);
-        let request = PageRequest { after: None, limit: Some(limit), brief: self.query.brief };
-        let body = serde_json::to_vec(&request)?.into();
+        let request = PageRequest { after: None, limit, brief: self.query.brief };
 
-        let responses = peer_query::query_others::<Page>(self.api, REQUEST_KIND, body, "its targets");
-        let (pages, warnings) = self.api.data_runtime.block_on(responses);
-        self.warnings = warnings;
+        let responses = peer_query::ask_others(self.api, &FetchPage, &request, "its targets");
+        let (pages, missing) = self.api.data_runtime.block_on(responses);
+        self.missing = missing;
 
         pages.into_iter().try_for_each(|(peer, page)| self.write_peer(cluster, &peer, page))
     }
 
     /// Writes the targets of a peer, beginning with its first page.
-    fn write_peer(&mut self, cluster: &Cluster, peer: &str, mut page: Page) -> io::Result<()> {
-        let mut request = PageRequest { after: None, limit: Some(PAGE_SIZE), brief: self.query.brief };
+    fn write_peer(&mut self, cluster: &Cluster, peer: &str, mut page: Bytes) -> io::Result<()> {
+        let mut request = PageRequest { after: None, limit: PAGE_SIZE, brief: self.query.brief };
 
         loop {
             // `None` sorts first, so this ends after the last page, and after one that makes no progress.
-            let next = self.write_page(peer, page)?;
+            let next = self.write_page(peer, &page)?;
             if next <= request.after {
                 return Ok(());
             }
             request.after = next;
 
-            let body = serde_json::to_vec(&request)?.into();
-            match self.api.data_runtime.block_on(peer_query::query_one_with(
-                cluster,
-                peer,
-                REQUEST_KIND,
-                body,
-            )) {
+            match self.api.data_runtime.block_on(peer_query::ask_peer(cluster, &FetchPage, peer, &request)) {
                 Ok(next_page) => page = next_page,
                 Err(error) => {
-                    self.warnings
-                        .push(format!("{PARTIAL_PREFIX}{peer} did not report all its targets: {error}"));
+                    self.missing.push(MissingNode::new(peer, "all its targets", error));
                     return Ok(());
                 }
             }
@@ -164,7 +158,11 @@ impl ListWriter<'_> {
     }
 
     /// Returns the last pool and key of the page, if another page follows.
-    fn write_page(&mut self, peer: &str, page: Page) -> io::Result<Option<(String, u64)>> {
+    fn write_page(&mut self, peer: &str, page: &[u8]) -> io::Result<Option<(String, u64)>> {
+        let page: Page<'_> = serde_json::from_slice(page).unwrap_or_else(|error| {
+            self.missing.push(MissingNode::new(peer, "its targets", error));
+            Page::new()
+        });
         let mut last = None;
 
         for element in page {

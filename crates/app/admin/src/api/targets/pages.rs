@@ -3,7 +3,7 @@
 use std::io::{self, Write as _};
 
 use axum::body::Bytes;
-use cluster::{Cluster, StatusReader};
+use cluster::{Cluster, PeerCall, StatusReader};
 use scrape::{PoolTargets, Target};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -16,25 +16,22 @@ use crate::api::ownership;
 use crate::response_memory::ResponseBuffer;
 use crate::response_stream::write_element;
 
-/// The kind of the peer request.
-pub(super) const REQUEST_KIND: &str = "targets";
 /// The number of targets in a page. Those of a ServiceMonitor then take about 2 MB.
 pub(super) const PAGE_SIZE: usize = 256;
 
-/// The body of the peer request. Releases before 1.2.0 send none, and ignore it.
-#[derive(Default, Deserialize, Serialize)]
-#[serde(default)]
+/// The body of the peer request.
+#[derive(Deserialize, Serialize)]
 pub(super) struct PageRequest {
     /// The pool and the key with which the previous page ended.
     pub after: Option<(String, u64)>,
     /// A page has more targets than this only to complete its last key.
-    pub limit: Option<usize>,
+    pub limit: usize,
     /// Whether to omit the discovered labels.
     pub brief: bool,
 }
 
 /// The response: targets in the order of pools and keys, followed by `null` if there are more.
-pub(super) type Page = Vec<Option<Box<RawValue>>>;
+pub(super) type Page<'a> = Vec<Option<&'a RawValue>>;
 
 /// A target with the name of its pool.
 pub(super) type PoolTarget<'a> = (&'a str, &'a Target);
@@ -73,20 +70,25 @@ impl TargetFormat {
     }
 }
 
+/// Returns an encoded [`Page`], which is written one target at a time within the memory budget.
+pub(super) struct FetchPage;
+
+impl PeerCall for FetchPage {
+    const KIND: &str = "targets";
+    type Request = cluster::Json<PageRequest>;
+    type Response = Bytes;
+}
+
 /// Registers the handler for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     let registry = api.targets.clone();
     let runtime = api.data_runtime.clone();
     let status = cluster.status();
 
-    cluster.on_request(REQUEST_KIND, move |body: Bytes| {
-        let registry = registry.clone();
-        let request: PageRequest = serde_json::from_slice(&body).unwrap_or_default();
+    cluster.calls().serve_blocking(&FetchPage, &api.data_runtime, move |request| {
         let format =
             TargetFormat { runtime: runtime.clone(), status: Some(status.clone()), is_brief: request.brief };
-
-        let page = runtime.spawn_blocking(move || encode_page(&registry.pools(), &request, &format));
-        async move { page.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string()) }
+        encode_page(&registry.pools(), &request, &format).map_err(|error| error.to_string().into())
     });
 }
 
@@ -97,7 +99,7 @@ fn encode_page(pools: &[PoolTargets], request: &PageRequest, format: &TargetForm
         .filter(|entry| Some(position(entry)) > after && entry.1.status().owned)
         .peekable();
 
-    let mut targets: Vec<_> = remaining.by_ref().take(request.limit.unwrap_or(usize::MAX)).collect();
+    let mut targets: Vec<_> = remaining.by_ref().take(request.limit).collect();
     let last = targets.last().map(position);
     targets.extend(std::iter::from_fn(|| remaining.next_if(|entry| Some(position(entry)) == last)));
 

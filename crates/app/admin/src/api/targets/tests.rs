@@ -16,7 +16,6 @@ use tokio::runtime::Handle;
 use tower::ServiceExt as _;
 
 use super::*;
-use crate::api::peer_query;
 use crate::testing;
 
 const TARGETS: u64 = 600;
@@ -112,31 +111,42 @@ async fn pages_yield_each_target_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn releases_without_pages_exchange_whole_lists() {
+async fn targets_of_a_failing_node_are_not_listed_as_unowned() {
     let [(api, _), (peer, _)] = &start_nodes().await;
-    let cluster = api.cluster.as_ref().unwrap();
 
-    let whole: Vec<Value> = peer_query::query_one(cluster, "n2", pages::REQUEST_KIND).await.unwrap();
-    assert_eq!(whole.len(), 567);
+    for page in [Err("failed".into()), Ok(Bytes::from_static(b"not JSON"))] {
+        peer.cluster
+            .as_ref()
+            .unwrap()
+            .calls()
+            .serve(&pages::FetchPage, move |_| std::future::ready(page.clone()));
 
-    let body = Bytes::from(serde_json::to_vec(&whole).unwrap());
-    peer.cluster
-        .as_ref()
-        .unwrap()
-        .on_request(pages::REQUEST_KIND, move |_| std::future::ready(Ok(body.clone())));
-    let response = get(api, "/api/v1/targets?scope=cluster").await;
-    assert_eq!(shares(&response), [("", 3), ("n1", 30), ("n2", 567)]);
+        let response = get(api, "/api/v1/targets?scope=cluster").await;
+
+        assert_eq!(shares(&response), [("n1", 30)]);
+        let warning = response["warnings"][0].as_str().unwrap();
+        assert!(warning.starts_with("partial response: n2 did not report its targets: "), "{warning}");
+    }
 }
 
 #[tokio::test(start_paused = true)]
-async fn targets_of_a_failing_node_are_not_listed_as_unowned() {
-    let [(api, _), (peer, _)] = &start_nodes().await;
-    peer.cluster.as_ref().unwrap().on_request(pages::REQUEST_KIND, |_| async { Err("failed".to_owned()) });
+async fn every_query_of_all_nodes_gets_a_response_from_the_peer() {
+    let [(api, _), _] = &start_nodes().await;
 
-    let response = get(api, "/api/v1/targets?scope=cluster").await;
-
-    assert_eq!(shares(&response), [("n1", 30)]);
-    assert!(response["warnings"][0].as_str().unwrap().contains("n2"));
+    for path in [
+        "cluster/overview",
+        "cluster/delivery",
+        "cluster/dead-letters",
+        "cluster/history",
+        "cluster/log-sources",
+        "cluster/moves",
+        "cluster/cardinality",
+        "cluster/explain?target=host-1:80",
+        "config?node=n2",
+    ] {
+        let response = get(api, &format!("/api/v1/{path}")).await;
+        assert!(response["status"] == "success" && response["warnings"].is_null(), "{path}: {response}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

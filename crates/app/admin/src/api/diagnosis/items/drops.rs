@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cluster::PeerCall;
 use component::{ItemSelector, LabelMatcher, OutcomeFilter, TapEvent};
 use futures_util::future::join_all;
 use model::Item;
@@ -20,11 +21,10 @@ use crate::api::diagnosis::report::{Outcome, Stage, Step};
 use crate::api::diagnosis::rules::{RuleChain, is_filter};
 use crate::api::diagnosis::series::is_of_metric;
 use crate::api::diagnosis::{Question, arguments_of};
-use crate::api::{peer_query, watch};
+use crate::api::peer_query::{self, NodeQuery};
+use crate::api::watch;
 use crate::topology::{ItemKind, Topology};
 
-/// The kind of the peer request.
-pub(super) const REQUEST_KIND: &str = "explain.drops";
 const DATA_POINTS: ItemKind = "data points";
 const SAMPLES: ItemKind = "samples";
 /// The number of components that a node reports and observes.
@@ -150,7 +150,7 @@ pub(crate) async fn observe(
     let mut calls = Vec::new();
     for (node, components) in &by_node {
         let request = Request { questions: questions.to_vec(), components: components.clone() };
-        calls.push(peer_query::call(api, node, REQUEST_KIND, request, local));
+        calls.push(async move { peer_query::ask(api, &ObserveDrops, node, &request).await });
     }
 
     // A node that fails has observed nothing, which the caller reports as a gap.
@@ -158,8 +158,24 @@ pub(crate) async fn observe(
     responses.into_iter().find_map(|response| response.ok().flatten())
 }
 
+/// Observes the components of a node that drop pushed metrics.
+#[derive(Clone)]
+pub(super) struct ObserveDrops;
+
+impl PeerCall for ObserveDrops {
+    const KIND: &str = "explain.drops";
+    type Request = cluster::Json<Request>;
+    type Response = cluster::Json<Option<Step>>;
+}
+
+impl NodeQuery for ObserveDrops {
+    async fn respond(&self, api: &Api, request: &Request) -> Result<Option<Step>, String> {
+        local(api, request).await
+    }
+}
+
 /// Observes this node until the first matching drop.
-pub(super) async fn local(api: Api, request: Request) -> Result<Option<Step>, String> {
+async fn local(api: &Api, request: &Request) -> Result<Option<Step>, String> {
     let Ok(_permit) = watch::VIEWERS.try_acquire() else {
         return Err("live debugging has too many viewers".to_owned());
     };
@@ -186,7 +202,7 @@ pub(super) async fn local(api: Api, request: Request) -> Result<Option<Step>, St
 
         for (question, id, events) in &mut subscriptions {
             while let Ok(event) = events.try_recv() {
-                if let Some(step) = describe(&api, question, id, event) {
+                if let Some(step) = describe(api, question, id, event) {
                     return Ok(Some(step));
                 }
             }

@@ -12,7 +12,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cluster::Cluster;
+use cluster::{Cluster, PeerCall};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -23,9 +23,9 @@ use super::subject::Subject;
 use super::unscraped::MAX_OTHER_CAUSES;
 use super::{metrics, survey};
 use crate::Api;
-use crate::api::peer_query;
+use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::topology::ItemKind;
-use observation::{Observation, REQUEST_KIND, WINDOW};
+use observation::{Observation, WINDOW};
 pub(super) use selection::is_path;
 
 /// The number of observations while items wait in a component. Together, they exceed the default
@@ -74,15 +74,31 @@ type Observations = BTreeMap<String, Observation>;
 pub(super) struct Finding {
     pub diagnosis: Diagnosis,
     /// One for each node that did not respond.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<MissingNode>,
     /// Whether any node has a source, a pattern or an item of the subject.
     pub is_found: bool,
 }
 
-/// Registers the handler for peer requests.
+/// Observes a node's logs or spans.
+#[derive(Clone)]
+struct Observe;
+
+impl PeerCall for Observe {
+    const KIND: &str = "explain.observe";
+    type Request = cluster::Json<Request>;
+    type Response = cluster::Json<Observation>;
+}
+
+impl NodeQuery for Observe {
+    async fn respond(&self, api: &Api, request: &Request) -> Result<Observation, String> {
+        observation::local(api.clone(), request.clone()).await
+    }
+}
+
+/// Registers the handlers for peer requests.
 pub(super) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    peer_query::serve(api, cluster, REQUEST_KIND, observation::local);
-    peer_query::serve(api, cluster, drops::REQUEST_KIND, drops::local);
+    peer_query::serve(api, cluster, Observe);
+    peer_query::serve(api, cluster, drops::ObserveDrops);
 }
 
 /// Follows the logs or the spans of `target` on all nodes.
@@ -159,7 +175,7 @@ fn silent_application(nodes: &Observations, signal: ItemSignal, title: &str, rec
 }
 
 /// Observes all nodes at the same time, and again while items wait in a component.
-async fn observe(api: &Api, request: &Request) -> (Observations, Vec<String>) {
+async fn observe(api: &Api, request: &Request) -> (Observations, Vec<MissingNode>) {
     let mut names = vec![api.name.to_string()];
     for peer in api.cluster.as_ref().map(Cluster::peers).unwrap_or_default().iter() {
         if !peer.is_self {
@@ -172,7 +188,7 @@ async fn observe(api: &Api, request: &Request) -> (Observations, Vec<String>) {
     for _ in 0..MAX_ROUNDS {
         let mut calls = Vec::new();
         for name in &names {
-            calls.push(peer_query::call(api, name, REQUEST_KIND, request.clone(), observation::local));
+            calls.push(peer_query::ask(api, &Observe, name, request));
         }
         let responses = join_all(calls).await;
 
@@ -185,8 +201,7 @@ async fn observe(api: &Api, request: &Request) -> (Observations, Vec<String>) {
                     names.push(name);
                 }
                 Err(error) => {
-                    let (prefix, items) = (peer_query::PARTIAL_PREFIX, request.signal.items());
-                    warnings.push(format!("{prefix}{name} did not report its {items}: {error}"));
+                    warnings.push(MissingNode::new(&name, &format!("its {}", request.signal.items()), error));
                 }
             }
         }

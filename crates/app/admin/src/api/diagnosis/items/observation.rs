@@ -22,8 +22,6 @@ use crate::topology::{self, ItemKind, Topology};
 use crate::ui::number;
 use crate::{Api, advice};
 
-/// The kind of the peer request.
-pub(super) const REQUEST_KIND: &str = "explain.observe";
 /// The length of an observation. OpenTelemetry SDKs export every 5 s, and a peer request may take 10 s.
 pub(super) const WINDOW: Duration = Duration::from_secs(6);
 /// A queue has a backlog if it is behind by this much.
