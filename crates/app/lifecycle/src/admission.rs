@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Cluster, IncompleteCause, IncompleteDiscovery, Obstacle, Peer, RejectionKind, State};
+use cluster::{Cluster, IncompleteCause, IncompleteDiscovery, Json, Obstacle, Peer, PeerCall, State};
 use component::HealthState;
 use futures_util::future::join_all;
 use runtime::{Controller, MissingBlock};
@@ -21,8 +21,6 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::configuration::{self, RunningBlocks};
 use crate::delay::Delay;
 
-/// The kind of the peer request that returns a [`DiscoveryStatus`].
-const REQUEST_KIND: &str = "discovery-status";
 /// How often the node checks its own discoveries.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How often the node compares them with those of its peers.
@@ -41,9 +39,17 @@ const STALENESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How often it compares a failing discovery with those of its peers.
 const STALENESS_COMPARE_INTERVAL: Duration = Duration::from_secs(5);
 
+/// Returns the state of a node's discoveries, and of the blocks whose IDs the request lists.
+struct CompareDiscoveries;
+
+impl PeerCall for CompareDiscoveries {
+    const KIND: &str = "discovery-status";
+    type Request = Json<Vec<String>>;
+    type Response = Json<DiscoveryStatus>;
+}
+
 /// The state of a node's discoveries, as its peers receive it.
 #[derive(Debug, Default, Deserialize, Serialize)]
-#[serde(default)]
 struct DiscoveryStatus {
     /// Whether the node collects nothing, for example because it has no quorum.
     idle: bool,
@@ -101,13 +107,8 @@ impl Admission {
     /// Starts the search for the cluster, and admits the node in the background.
     pub fn start(self) {
         let admission = self.clone();
-        self.cluster.on_request(REQUEST_KIND, move |request| {
-            let admission = admission.clone();
-            let report = admission.data.clone().spawn(async move { admission.report(&request) });
-            async move {
-                let report = report.await.map_err(|error| error.to_string())?;
-                serde_json::to_vec(&report).map(Into::into).map_err(|error| error.to_string())
-            }
+        self.cluster.calls().serve_on(&CompareDiscoveries, &self.data, move |blocks| {
+            std::future::ready(Ok(admission.report(blocks)))
         });
         self.cluster.set_discovering(true);
         self.cluster.participate();
@@ -253,13 +254,13 @@ impl Admission {
         }
     }
 
-    fn report(&self, request: &[u8]) -> DiscoveryStatus {
+    fn report(&self, blocks: Vec<String>) -> DiscoveryStatus {
         let incomplete =
             self.incomplete().into_iter().map(|discovery| (discovery.component, discovery.targets));
         DiscoveryStatus {
             idle: !self.cluster.is_admitting(),
             incomplete: incomplete.collect(),
-            running: configuration::running_blocks(&self.controller, request),
+            running: configuration::running_blocks(&self.controller, blocks),
         }
     }
 
@@ -303,25 +304,13 @@ impl Admission {
         let own_keys = self.cluster.peers().iter().find(|peer| peer.is_self).and_then(|peer| peer.keys);
         let unconfirmed = || Some(missing.first().map_or(Lag::Discovery, Lag::Block));
 
-        let body = configuration::request(missing);
+        let blocks = missing.iter().map(|block| block.id.clone()).collect();
         let requests =
-            peers.iter().map(|peer| self.cluster.request(&peer.name, REQUEST_KIND, body.clone().into()));
+            peers.iter().map(|peer| self.cluster.calls().ask(&CompareDiscoveries, &peer.name, &blocks));
         let Ok(responses) = timeout(COMPARE_TIMEOUT, join_all(requests)).await else { return unconfirmed() };
 
         peers.iter().zip(responses).find_map(|(peer, response)| match response {
-            Ok(body) => match serde_json::from_slice::<DiscoveryStatus>(&body) {
-                Ok(report) => report.lead_over(incomplete, missing, peer.keys > own_keys),
-                Err(_) => unconfirmed(),
-            },
-            // Earlier releases have no handler for the request, but publish the number of their keys.
-            Err(error)
-                if matches!(
-                    error.rejection_kind(),
-                    Some(RejectionKind::NoHandler | RejectionKind::LegacyNoHandler)
-                ) =>
-            {
-                unconfirmed().filter(|_| peer.keys > own_keys)
-            }
+            Ok(report) => report.lead_over(incomplete, missing, peer.keys > own_keys),
             Err(_) => unconfirmed(),
         })
     }

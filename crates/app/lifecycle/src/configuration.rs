@@ -19,15 +19,8 @@ pub(crate) fn missing_blocks(controller: &Controller) -> Vec<MissingBlock> {
     missing
 }
 
-/// Returns the request body that lists the IDs of these blocks.
-pub(crate) fn request(missing: &[MissingBlock]) -> String {
-    let ids = missing.iter().map(|block| block.id.as_str());
-    ids.collect::<serde_json::Value>().to_string()
-}
-
-/// Returns the state of the blocks in a request. The request of an earlier release has no body.
-pub(crate) fn running_blocks(controller: &Controller, request: &[u8]) -> RunningBlocks {
-    let ids: Vec<String> = serde_json::from_slice(request).unwrap_or_default();
+/// Returns the state of the blocks with these IDs.
+pub(crate) fn running_blocks(controller: &Controller, ids: Vec<String>) -> RunningBlocks {
     let with_state = |id: String| controller.is_running(&id).map(|is_running| (id, is_running));
 
     ids.into_iter().take(MAX_COMPARED_BLOCKS).filter_map(with_state).collect()
@@ -35,8 +28,8 @@ pub(crate) fn running_blocks(controller: &Controller, request: &[u8]) -> Running
 
 /// Returns a missing block that a peer runs.
 ///
-/// A peer does not report on a block if it has another configuration or an earlier release. Its number of
-/// keys then shows whether it collects something that this node would not.
+/// A peer does not report on a block if it has another configuration. Its number of keys then shows whether
+/// it collects something that this node would not.
 pub(crate) fn run_by_peer<'a>(
     missing: &'a [MissingBlock],
     running: &RunningBlocks,
