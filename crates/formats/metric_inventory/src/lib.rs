@@ -62,8 +62,7 @@ pub struct Metric {
     pub remaining_series: u64,
     /// The scrape intervals in milliseconds.
     pub intervals: BTreeSet<i64>,
-    /// The longest scrape timeout in milliseconds. Release 1.1.0 does not report it, so use
-    /// [`Metric::timeout_bound`].
+    /// The longest scrape timeout in milliseconds, or `None` if no series is scraped.
     pub max_timeout: Option<i64>,
     /// What is true of at least one series.
     pub traits: BTreeSet<Trait>,
@@ -95,15 +94,6 @@ pub enum Trait {
     Renamed,
 }
 
-impl Metric {
-    /// Returns the longest time in milliseconds that a scrape can take, or `None` if no series is scraped.
-    #[must_use]
-    pub fn timeout_bound(&self) -> Option<i64> {
-        // A timeout cannot exceed its interval.
-        self.max_timeout.or(self.intervals.last().copied())
-    }
-}
-
 impl Inventory {
     /// Adds the inventory of another node, except for [`Metric::remaining_series`].
     pub fn merge(&mut self, other: Self) {
@@ -114,7 +104,7 @@ impl Inventory {
 
         for (name, theirs) in other.metrics {
             let metric = self.metrics.entry(name).or_default();
-            metric.max_timeout = metric.timeout_bound().max(theirs.timeout_bound());
+            metric.max_timeout = metric.max_timeout.max(theirs.max_timeout);
             metric.series += theirs.series;
             metric.kept_series += theirs.kept_series;
             metric.intervals.extend(theirs.intervals);

@@ -236,8 +236,8 @@ impl Plan {
                         without: without.into_iter().collect(),
                     });
 
-                    // The inventory lacks the timeouts of series that are already aggregated. Release 1.1.0
-                    // printed no delay, so the scrapes behind such a rule may take a whole interval.
+                    // The inventory lacks the timeouts of series that are already aggregated. The scrapes
+                    // behind a rule without a delay may take a whole interval.
                     let previous = delay.unwrap_or_else(|| delay::for_timeout(interval));
                     reduced.delays = DelayRange::new(previous.max(reduced.delays.shortest), &needs, interval);
                 }
@@ -318,7 +318,7 @@ fn aggregation(needs: &[&Need], metric: &Metric, inventory: &Inventory) -> Optio
         return None;
     }
 
-    let timeout = Duration::from_millis(metric.timeout_bound()?.unsigned_abs());
+    let timeout = Duration::from_millis(metric.max_timeout?.unsigned_abs());
     let delays = DelayRange::new(delay::for_timeout(timeout).max(default_delay), needs, interval);
 
     Some((Aggregation { output, interval: model::duration::format(interval), without }, delays))

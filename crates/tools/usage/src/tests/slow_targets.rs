@@ -28,7 +28,7 @@ fn slow_rules() -> String {
     plan_for(&usage_of(dashboard(APP_QUERY)), &slow_inventory(30, Some(30))).render()
 }
 
-/// Returns rules as release 1.1.0 printed them.
+/// Returns the rules without their `delay`.
 fn without_delay(rules: &str) -> String {
     let lines: Vec<&str> = rules.lines().filter(|line| !line.trim_start().starts_with("delay")).collect();
     lines.join("\n")
@@ -36,14 +36,9 @@ fn without_delay(rules: &str) -> String {
 
 #[test]
 fn delay_covers_the_scrape_timeout() {
-    for (interval, timeout, expected) in [
-        (30, Some(30), "35s"),
-        (60, Some(10), "15s"),
-        (60, Some(2), "15s"),
-        (1, Some(1), "6s"),
-        // Release 1.1.0 reports no timeout.
-        (60, None, "1m5s"),
-    ] {
+    for (interval, timeout, expected) in
+        [(30, Some(30), "35s"), (60, Some(10), "15s"), (60, Some(2), "15s"), (1, Some(1), "6s")]
+    {
         let plan = plan_for(&usage_of(dashboard(APP_QUERY)), &slow_inventory(interval, timeout));
 
         let rules = plan.render();
@@ -52,18 +47,13 @@ fn delay_covers_the_scrape_timeout() {
 }
 
 #[test]
-fn node_without_timeouts_counts_with_its_interval() {
-    for (first, second, expected) in
-        [(Some(10), None, 60_000), (None, Some(10), 60_000), (Some(20), Some(10), 20_000)]
-    {
+fn longest_timeout_of_all_nodes_counts() {
+    for (first, second) in [(Some(20), Some(10)), (Some(10), Some(20)), (None, Some(20))] {
         let mut merged = slow_inventory(60, first);
         merged.merge(slow_inventory(60, second));
 
-        assert_eq!(merged.metrics["app_total"].timeout_bound(), Some(expected));
+        assert_eq!(merged.metrics["app_total"].max_timeout, Some(20_000));
     }
-
-    let released: Metric = serde_json::from_value(json!({"series": 1, "intervals": [30_000]})).unwrap();
-    assert_eq!(released.timeout_bound(), Some(30_000));
 }
 
 #[test]
