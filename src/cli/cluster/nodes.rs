@@ -9,12 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::client::ClientArgs;
 use super::reason;
 use super::table::table;
-use super::target_list::Target;
 use super::watch::Watch;
-
-/// Releases before 1.2.0 need 20 KiB for each target of the cluster to list their own. More targets than this
-/// could exceed their memory limit.
-const MAX_LISTED_TARGETS: u64 = 10_000;
 
 /// List the nodes and how many targets each scrapes
 #[derive(Args)]
@@ -35,7 +30,7 @@ impl Nodes {
         let is_standalone = matches!(&peers[..], [peer] if !peer.clustered);
         let lost: Vec<LostNode> = peers.iter().flat_map(|peer| &peer.lost_nodes).cloned().collect();
 
-        let shares = self.query_shares().await?;
+        let shares: Shares = self.asked.get_data("/api/v1/cluster/nodes").await?;
 
         let mut nodes = nodes(peers, &shares);
         if !is_standalone {
@@ -50,29 +45,6 @@ impl Nodes {
             nodes_table(nodes, &lost) + note
         })
     }
-
-    async fn query_shares(&self) -> Result<Shares> {
-        let shares: Shares = self.asked.get_data("/api/v1/cluster/nodes").await?;
-        if !shares.nodes.values().any(Share::lacks_samples) {
-            return Ok(shares);
-        }
-
-        if shares.nodes.values().map(|share| share.targets).sum::<u64>() > MAX_LISTED_TARGETS {
-            eprintln!(
-                "Warning: the samples of nodes before 1.2.0 are omitted, because counting them needs too much memory"
-            );
-            return Ok(shares);
-        }
-
-        let nodes = shares.nodes.into_keys().map(|name| (name, Share::default())).collect();
-        let mut counted = Shares { nodes, unowned: 0 };
-        let count = |target| {
-            counted.add(target);
-            Ok(())
-        };
-        self.asked.visit_targets("state=active&brief=true", count).await?;
-        Ok(counted)
-    }
 }
 
 /// The used fields of `/api/v1/cluster/nodes`.
@@ -84,21 +56,6 @@ pub(super) struct Shares {
     pub(super) unowned: u64,
 }
 
-impl Shares {
-    fn add(&mut self, target: Target) {
-        if target.owner.is_empty() {
-            self.unowned += 1;
-            return;
-        }
-
-        let share = self.nodes.entry(target.owner).or_default();
-        share.targets += 1;
-        share.samples += target.samples;
-        share.load += target.load.unwrap_or_default();
-        share.largest_loads.extend(target.load);
-    }
-}
-
 /// The targets that one node scrapes.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -108,14 +65,6 @@ pub(super) struct Share {
     /// Their cost in samples per minute.
     pub(super) load: u64,
     pub(super) largest_loads: Vec<u64>,
-    samples_per_second: f64,
-}
-
-impl Share {
-    /// Returns whether the node, or the queried one, runs a release that reports only the rate.
-    fn lacks_samples(&self) -> bool {
-        self.samples == 0 && self.samples_per_second > 0.0
-    }
 }
 
 /// The displayed fields of `/api/v0/web/peers`.
@@ -137,8 +86,6 @@ struct Peer {
     load: u64,
     #[serde(default)]
     clock_skew_seconds: Option<f64>,
-    /// Nodes before 0.2 omit this field, and are assumed to be clustered.
-    #[serde(default = "default_true")]
     clustered: bool,
     #[serde(default)]
     config_hash: String,
@@ -183,10 +130,6 @@ struct LostNode {
     name: String,
     addr: String,
     lost_seconds_ago: u64,
-}
-
-fn default_true() -> bool {
-    true
 }
 
 /// A row of the output.
@@ -307,8 +250,6 @@ fn lost_row(lost: &LostNode) -> [String; 12] {
 mod tests {
     use serde_json::json;
 
-    use super::super::client::Output;
-    use super::super::client::tests::mock_server;
     use super::*;
 
     fn peer(name: &str, target_keys: u64) -> Peer {
@@ -340,18 +281,6 @@ mod tests {
             assert_eq!(state.as_str(), name);
             assert_eq!(json!(state), json!(name));
         }
-    }
-
-    #[tokio::test]
-    async fn samples_of_an_earlier_release_are_counted_from_its_targets() {
-        let both_routes = r#"{"data":{"nodes":{"n1":{"targets":1,"samplesPerSecond":0.5}},
-            "activeTargets":[{"owner":"n1","samples":30},{"owner":""}]}}"#;
-        let server = mock_server("200 OK", both_routes).await;
-        let command = Nodes { watch: Watch::default(), asked: ClientArgs { server, output: Output::Json } };
-
-        let shares = command.query_shares().await.unwrap();
-
-        assert_eq!((shares.nodes["n1"].samples, shares.unowned), (30, 1));
     }
 
     #[test]

@@ -5,11 +5,11 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use admin::overview::{Finding, OverallState, Overview, SignalFlow};
-use anyhow::{Result, bail};
+use anyhow::Result;
 use clap::Args;
 use serde_json::Value;
 
-use super::client::{ClientArgs, NotFound, decode};
+use super::client::{ClientArgs, decode};
 use super::table::{enumerate, printable, table};
 use super::watch::Watch;
 
@@ -61,17 +61,7 @@ impl Status {
 
 /// Returns the overview. The response's warnings are ignored, because they repeat its unreachable nodes.
 async fn fetch(client: &ClientArgs) -> Result<Value> {
-    match client.get::<Value>("/api/v1/cluster/overview").await {
-        Ok(response) => Ok(response["data"].clone()),
-        Err(error) if error.is::<NotFound>() => {
-            client.ensure_collector().await?;
-            bail!(
-                "the node at --server is older than 1.3.0 and does not support `collector status`; query an \
-                 upgraded node, or use `collector cluster delivery` and `collector cluster targets --down`"
-            )
-        }
-        Err(error) => Err(error),
-    }
+    client.get::<Value>("/api/v1/cluster/overview").await.map(|response| response["data"].clone())
 }
 
 fn render(overview: &Overview, expands_warnings: bool) -> String {
@@ -256,7 +246,7 @@ Warnings (--warnings shows details):
     }
 
     #[tokio::test]
-    async fn other_server_is_not_reported_as_an_older_version() {
+    async fn other_server_is_reported_as_not_a_collector() {
         let client = ClientArgs::for_server(&mock_server("404 Not Found", "").await);
 
         let error = fetch(&client).await.unwrap_err().to_string();

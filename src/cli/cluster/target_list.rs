@@ -29,8 +29,6 @@ pub(super) struct Target {
     pub(super) last_error: String,
     /// The number of samples in its last scrape.
     pub(super) samples: u64,
-    /// Its cost in samples per minute, if its last scrape succeeded.
-    pub(super) load: Option<u64>,
 }
 
 /// A target that cannot be scraped.
