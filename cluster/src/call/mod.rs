@@ -5,6 +5,8 @@ mod body;
 mod error;
 mod kinds;
 mod raw;
+#[cfg(test)]
+mod tests;
 
 pub use body::{Body, Json};
 pub use error::{Malformed, NOT_CLUSTERED, PeerError, Rejection, RejectionKind};
