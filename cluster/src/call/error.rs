@@ -8,7 +8,7 @@ use crate::transport::{
 };
 
 /// The message of [`RejectionKind::NotClustered`]. Release 1.3.0 reads it in place of a code.
-pub const NOT_CLUSTERED: &str = "clustering is disabled";
+const NOT_CLUSTERED: &str = "clustering is disabled";
 
 /// The start of the message of [`RejectionKind::NoHandler`]. Release 1.3.0 reads it in place of a code.
 const NO_HANDLER: &str = "this node has no handler for requests";
@@ -79,8 +79,6 @@ pub struct Rejection {
 pub enum RejectionKind {
     /// The peer has never had a handler for the request.
     NoHandler,
-    /// Like `NoHandler`, from a release before 1.0.0.
-    LegacyNoHandler,
     /// The peer's component does not use clustering.
     NotClustered,
     /// Only the message describes the error.

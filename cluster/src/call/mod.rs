@@ -4,14 +4,12 @@
 mod body;
 mod error;
 mod kinds;
-mod raw;
 #[cfg(test)]
 mod tests;
 
 pub use body::{Body, Json};
-pub use error::{Malformed, NOT_CLUSTERED, PeerError, Rejection, RejectionKind};
+pub use error::{Malformed, PeerError, Rejection, RejectionKind};
 pub(crate) use kinds::is_unsupported;
-pub use raw::RequestError;
 
 /// A kind of request between nodes. Add a new kind to `kinds.rs` and to `docs/development/formats.md`.
 ///

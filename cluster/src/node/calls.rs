@@ -127,7 +127,7 @@ impl PeerCalls {
         Ok(C::Response::decode(response)?)
     }
 
-    pub(super) async fn request(&self, node: &str, kind: &str, body: Bytes) -> Result<Bytes, PeerError> {
+    async fn request(&self, node: &str, kind: &str, body: Bytes) -> Result<Bytes, PeerError> {
         if body.len() > MAX_BODY_BYTES {
             return Err(PeerError::TooLarge(body.len()));
         }

@@ -12,7 +12,6 @@ use std::{
 };
 
 use arc_swap::ArcSwap;
-use bytes::Bytes;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use net::ClassifiedError;
@@ -42,7 +41,6 @@ use super::{
 };
 use crate::{
     auth::Key,
-    call::{Rejection, RequestError},
     claims::{ClaimId, Claims},
     clock::Clock,
     config::{Config, ConfigError},
@@ -444,28 +442,6 @@ impl Cluster {
     #[must_use]
     pub fn calls(&self) -> &PeerCalls {
         &self.shared.node.calls
-    }
-
-    /// Sends a request to the node named `peer`, which may be this node, and waits at most
-    /// [`crate::REQUEST_TIMEOUT`] for the response.
-    ///
-    /// # Errors
-    /// See [`RequestError`].
-    pub async fn request(&self, peer: &str, kind: &str, body: Bytes) -> Result<Bytes, RequestError> {
-        Ok(self.calls().request(peer, kind, body).await?)
-    }
-
-    /// Registers the handler for requests of `kind`. It runs on the node's runtime, so it must offload heavy
-    /// work. An error's text is returned to the requester.
-    pub fn on_request<H, F>(&self, kind: &str, handler: H)
-    where
-        H: Fn(Bytes) -> F + Send + Sync + 'static,
-        F: Future<Output = Result<Bytes, String>> + Send + 'static,
-    {
-        self.shared.node.transport.handlers.set(kind, move |body| {
-            let response = handler(body);
-            async move { response.await.map_err(Rejection::without_code) }
-        });
     }
 
     /// Hands over all held keys, waiting at most `max_wait`. Components must keep processing events, because

@@ -285,7 +285,7 @@ impl Response {
 
         let code = match kind {
             RejectionKind::Other => ErrorCode::Other,
-            RejectionKind::NoHandler | RejectionKind::LegacyNoHandler => ErrorCode::NoHandler,
+            RejectionKind::NoHandler => ErrorCode::NoHandler,
             RejectionKind::NotClustered => ErrorCode::NotClustered,
         };
         Self { id, error: message, body: Bytes::new(), error_code: Some(code.into()) }
