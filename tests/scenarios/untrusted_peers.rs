@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use crate::support::{collector, get, metrics, wait_until};
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Node, metric_sum};
-use loadtest::process::Signal;
 use loadtest::stats::ProcessStats;
+use process_kit::process::Signal;
 use prost::Message as _;
 use raw_client::{
     Intent, NodeRecord, NodeRecords, RawClient, connect_as, fake_node, gossip, hello, identify, kind, want,
