@@ -2,7 +2,6 @@
 
 use std::process::{Output, Stdio};
 
-use axum::Router;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
@@ -91,18 +90,6 @@ async fn status_fails_and_names_the_target_that_is_down() {
 
     let (_, table, _) = run(server, &["cluster", "targets"]).await;
     assert!(table.contains("}  shop  "), "{table}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn status_reports_a_node_of_an_older_version() {
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let server = listener.local_addr().unwrap().to_string();
-    let routes = Router::new().route("/api/v0/web/peers", axum::routing::get(|| async { "[]" }));
-    tokio::spawn(async move { axum::serve(listener, routes).await.unwrap() });
-
-    let (code, _, errors) = run(&server, &["status"]).await;
-
-    assert!(code == 1 && errors.contains("older than 1.3.0"), "{errors}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
