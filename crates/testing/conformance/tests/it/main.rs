@@ -39,7 +39,7 @@ fn check(name: &str) -> Vec<String> {
 fn each_fault_is_detected_without_false_positives() {
     assert_eq!(check("nothing"), [""; 0]);
     for (name, expected) in [
-        ("queues", "`queues` omits some"),
+        ("queues", "`walk` omits some"),
         ("secret", "the secret password is readable in the API"),
         ("logged", "the secret password is readable in the log"),
         ("arguments", "unusable arguments"),
