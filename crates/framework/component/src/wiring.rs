@@ -12,8 +12,8 @@ use crate::context::Setup;
 
 /// A part of a component that depends on how the pipelines are wired.
 pub trait WiringListener: Send + Sync {
-    /// Called when a load is complete, and after a receiver was refilled or a component with a receiver was
-    /// updated or removed. Components are called before those that they send to. A component that is being
+    /// Called when a load is complete, and after a component with a receiver was restarted, updated or
+    /// removed. Components are called before those that they send to. A component that is being
     /// removed is no longer called. Must not block.
     fn wired(&self);
 }
@@ -47,6 +47,8 @@ impl WiringListeners {
 
 impl Setup {
     /// Registers a listener until it is dropped. Without a runtime, it is called once, immediately.
+    ///
+    /// Call this during `build` or an update. A run loop would race with the walks of other components.
     pub fn listen_to_wiring(&self, listener: &Arc<impl WiringListener + 'static>) {
         if self.services.get::<Wiring>().is_none() {
             return listener.wired();
@@ -54,12 +56,5 @@ impl Setup {
 
         let listener = Arc::downgrade(listener);
         self.wiring_listeners.0.lock().push(listener);
-    }
-
-    /// Reports that the run loop has filled the component's receiver. This is not needed during `build`.
-    pub fn report_refill(&self) {
-        if let Some(wiring) = self.services.get::<Wiring>() {
-            wiring.mark_changed();
-        }
     }
 }

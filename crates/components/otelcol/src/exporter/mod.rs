@@ -163,7 +163,8 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             Some(router) => ExporterInput::Routed(router.clone()),
             None => ExporterInput::All(outputs),
         };
-        let batch_limits = BatchLimits::new(setup);
+        let of_load_balancer = setup.services().get::<Arc<BatchLimits>>().as_deref().cloned();
+        let batch_limits = of_load_balancer.unwrap_or_else(|| BatchLimits::new(setup));
         let input = LimitedInput { input, batch_limits: batch_limits.clone() };
 
         let transfers = Transfers::new(setup);

@@ -15,7 +15,7 @@ use testkit::server::{Server, build_response};
 use testkit::until;
 use tokio::runtime::Handle;
 
-use crate::support::telemetry;
+use crate::support::{GRPC_AND_HTTP, TestReceiver, telemetry};
 
 const BATCH: &str = "otelcol.processor.batch.a";
 const EXPORTER: &str = "otelcol.exporter.otlphttp.a";
@@ -195,4 +195,29 @@ async fn removed_exporter_keeps_the_batch_limit_for_its_backlog() {
 
     wait_for_all_items(&backend).await;
     assert_eq!(backend.lock().attempted.iter().max(), Some(&100));
+}
+
+/// The load balancer starts its exporter only after the load, when it has resolved the backends.
+#[tokio::test(flavor = "multi_thread")]
+async fn load_balancer_sends_an_earlier_backlog_within_the_batch_limit() {
+    const BALANCER: &str = "otelcol.exporter.loadbalancing.a";
+    let backend = TestReceiver::new(GRPC_AND_HTTP);
+    let directory = tempfile::tempdir().unwrap();
+    let config = |max_size| {
+        let protocol = "protocol { otlp { client { tls { insecure = true } } } }";
+        let resolver = format!("resolver {{ static {{ hostnames = [\"{}\"] }} }}", backend.addresses()[0]);
+        format!("otelcol.exporter.loadbalancing \"a\" {{\n{protocol}\n{resolver}\n}}\n")
+            + &batch(max_size, BALANCER)
+    };
+
+    backend.collected.queue().set_capacity(Capacity::Full);
+    let collector = Collector::start(directory.path(), &config(500)).await;
+    collector.send(BATCH, Kind::Traces).await;
+    collector.stop().await;
+
+    backend.collected.queue().set_capacity(Capacity::Available);
+    let _restarted = Collector::start(directory.path(), &config(200)).await;
+
+    until("all items arrive", || backend.collected.items() == ITEMS).await;
+    assert_eq!(backend.collected.take().iter().map(Telemetry::items).max(), Some(200));
 }

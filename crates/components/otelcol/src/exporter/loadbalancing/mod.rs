@@ -20,10 +20,12 @@ use sink::WriterComponent;
 use syntax::{Block, FromValue as _, Value};
 use tokio::task::JoinHandle;
 
+use super::input::{ExporterInput, LimitedInput};
 use super::otlp::{Client, Keepalive};
 use super::route::{Routing, RoutingKey, endpoint_name};
 use super::{ExportWriter, OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
+use crate::batch_limit::BatchLimits;
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
@@ -221,6 +223,7 @@ fn target(arguments: &Arguments, address: &str, kind: Kind) -> Option<Target> {
 pub struct LoadBalancing {
     arguments: Arguments,
     receiver: Consumer,
+    batch_limits: Arc<BatchLimits>,
     resolver: Resolver,
     resolver_metrics: ResolverMetrics,
     running: Option<RunningExporter>,
@@ -255,7 +258,13 @@ impl Component for LoadBalancing {
 
     /// Incoming telemetry waits until the first backends are resolved.
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
+        // The inner exporter starts with a backlog, so the batch processors must reach its limits before.
+        let batch_limits = BatchLimits::new(setup);
+        let input = ExporterInput::Routed(Arc::default());
         let receiver = setup.receiver();
+        receiver.fill(LimitedInput { input, batch_limits: batch_limits.clone() });
+        receiver.close();
+
         let exports = Exports { input: receiver.clone() };
         let resolver_metrics = ResolverMetrics::new(setup.metrics()).map_err(BuildError::new)?;
         let resolver = Resolver::new(&arguments.resolver, resolver_metrics.clone());
@@ -268,6 +277,7 @@ impl Component for LoadBalancing {
         let component = Self {
             arguments,
             receiver,
+            batch_limits,
             resolver,
             resolver_metrics,
             running: None,
@@ -334,13 +344,12 @@ impl LoadBalancing {
         let instance = setup.subcomponent::<WriterComponent<ExportWriter<BalancedExporter>>>(
             BACKENDS,
             initial_backends,
-            setup.services().clone(),
+            setup.services().clone().with(self.batch_limits.clone()),
         );
         let instance = instance.map_err(ClassifiedError::from)?;
         instance.control.update(Arc::new(backends));
         let input = input(instance.exports.as_ref());
         self.receiver.fill(input.ok_or_else(|| RunError::new("the inner exporter has no `input` export"))?);
-        setup.report_refill();
         self.running =
             Some(RunningExporter { control: instance.control, task: attribution::spawn(instance.run) });
         Ok(())
