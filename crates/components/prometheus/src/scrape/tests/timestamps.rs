@@ -1,6 +1,5 @@
 //! Tests what an aggregate receives from a target that starts to expose timestamps.
 
-use model::flow::Visitor;
 use model::source_state::{SourceId, SourceState};
 
 use super::limits::changing_target;
