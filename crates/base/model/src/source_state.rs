@@ -14,10 +14,24 @@ pub struct SourceId {
     pub replica: u32,
 }
 
+/// What a component's state is for, where that changes how a scrape treats its targets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StateRole {
+    /// The baselines of aggregated counters.
+    Aggregation,
+    /// The series that a limit has admitted.
+    SeriesLimit,
+}
+
 /// A component that keeps state for each source.
 pub trait SourceState {
     /// The name of the state, which must be unique on a node and equal on all nodes: the component's ID.
     fn name(&self) -> &str;
+
+    /// Returns the purpose of the state, if a scrape must know it.
+    fn role(&self) -> Option<StateRole> {
+        None
+    }
 
     /// Returns the state of a source in at most `max_bytes`, or `None` if there is none or it does not fit.
     /// It is called after the last batch of the targets that move. Components that scrape one URL share a

@@ -5,17 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Cluster, PeerError};
-use component::Component as _;
 use futures_util::future::{join, join_all};
 use model::flow::{Consume, Downstream as _, Samples};
-use model::source_state::SourceId;
+use model::source_state::{SourceId, StateRole};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::calls::{Fetch, FetchPredecessors, Restore};
 use super::record::Record;
 use super::succession::Successor;
-use crate::limit::Limit;
 
 /// How long a round collects sources. The keys of a lost node arrive together, and then share their requests.
 const COLLECTION_TIME: Duration = Duration::from_millis(20);
@@ -106,10 +104,7 @@ pub(crate) fn limits_behind(sink: &dyn Consume<Samples>) -> Vec<String> {
 
     sink.for_each_state((), |state| {
         let id = state.name();
-
-        // The ID of a component in a module starts with that of the module.
-        let is_limit = id.rsplit('/').next().is_some_and(|local_id| local_id.starts_with(Limit::NAME));
-        if is_limit && !names.iter().any(|name| name == id) {
+        if state.role() == Some(StateRole::SeriesLimit) && !names.iter().any(|name| name == id) {
             names.push(id.to_owned());
         }
     });

@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use cluster::{Clock, Cluster, Peer, State, domain_without_rank};
 use component::Fanout;
 use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
-use model::source_state::{SourceId, SourceState};
+use model::source_state::{SourceId, SourceState, StateRole};
 use model::{Batch, Slot};
 use parking_lot::Mutex;
 use scrape::TargetRegistry;
@@ -102,6 +102,10 @@ impl Shared {
 impl SourceState for Shared {
     fn name(&self) -> &str {
         &self.id
+    }
+
+    fn role(&self) -> Option<StateRole> {
+        Some(StateRole::Aggregation)
     }
 
     fn export(&self, source: SourceId, max_bytes: usize) -> Option<Vec<u8>> {

@@ -7,7 +7,7 @@ use std::time::Instant;
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup, StateLimit};
 use model::Batch;
-use model::source_state::{SourceId, SourceState};
+use model::source_state::{SourceId, SourceState, StateRole};
 use parking_lot::Mutex;
 
 use super::accounts::{AccountMetrics, Accounts, Summary};
@@ -290,6 +290,10 @@ fn release_continued(sources: &[SharedSource], now: u64) {
 impl SourceState for Limiter {
     fn name(&self) -> &str {
         &self.component_id
+    }
+
+    fn role(&self) -> Option<StateRole> {
+        Some(StateRole::SeriesLimit)
     }
 
     fn export(&self, id: SourceId, max_bytes: usize) -> Option<Vec<u8>> {

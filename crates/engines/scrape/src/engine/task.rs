@@ -7,6 +7,7 @@ use std::time::Duration;
 use http::Uri;
 use model::Batch;
 use model::flow::{Capacity, Downstream as _};
+use model::source_state::StateRole;
 use tokio::time::Instant;
 
 use crate::engine::Shared;
@@ -360,11 +361,7 @@ impl ScrapeTask {
 fn is_aggregated(shared: &Shared) -> bool {
     let mut is_found = false;
 
-    shared.deps.sink.for_each_state((), |state| {
-        // The ID of a component in a module starts with that of the module.
-        let local_id = state.name().rsplit('/').next();
-        is_found |= local_id.is_some_and(|id| id.starts_with("prometheus.aggregate."));
-    });
+    shared.deps.sink.for_each_state((), |state| is_found |= state.role() == Some(StateRole::Aggregation));
     is_found
 }
 

@@ -1,6 +1,6 @@
 //! Tests what an aggregate receives from a target that starts to expose timestamps.
 
-use model::source_state::{SourceId, SourceState};
+use model::source_state::{SourceId, SourceState, StateRole};
 
 use super::limits::changing_target;
 use super::*;
@@ -11,6 +11,10 @@ struct MockAggregate(MockQueue);
 impl SourceState for MockAggregate {
     fn name(&self) -> &str {
         "module/prometheus.aggregate.x"
+    }
+
+    fn role(&self) -> Option<StateRole> {
+        Some(StateRole::Aggregation)
     }
 
     fn export(&self, _: SourceId, _: usize) -> Option<Vec<u8>> {

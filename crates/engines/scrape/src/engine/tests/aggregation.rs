@@ -1,7 +1,7 @@
 //! Tests what an aggregate receives in place of a rejected sample.
 
 use model::flow::{Consume, Samples, Visitor};
-use model::source_state::{SourceId, SourceState};
+use model::source_state::{SourceId, SourceState, StateRole};
 
 use super::formats::{PROTOBUF, histogram_with_count};
 use super::*;
@@ -12,6 +12,10 @@ struct MockAggregate(MockQueue);
 impl SourceState for MockAggregate {
     fn name(&self) -> &'static str {
         "prometheus.aggregate.x"
+    }
+
+    fn role(&self) -> Option<StateRole> {
+        Some(StateRole::Aggregation)
     }
 
     fn export(&self, _: SourceId, _: usize) -> Option<Vec<u8>> {
