@@ -114,7 +114,7 @@ impl Harness {
     /// Waits until a component without data is unhealthy.
     ///
     /// # Errors
-    /// Fails if it stays healthy, or if `/-/healthy` would fail, which it does not in version 1.0.0.
+    /// Fails if it stays healthy, or if `/-/healthy` would fail.
     pub fn wait_for_idle_outage(&self, id: &str) -> Result<(), String> {
         let message = self.wait_for_unhealthy(id).ok_or("the outage is not reported")?;
 

@@ -3,7 +3,7 @@
 //! [`modules::Walker`] visits every block, including those of imported modules, and returns one text without
 //! external imports. `collector compare` uses it to redirect writers, and [`LoadTestSandbox`] to also replace
 //! the inputs, after it has resolved the imports of each module instance. The result is ordinary text, so
-//! Alloy and earlier releases can run it.
+//! Alloy and the previous release can run it.
 
 mod arguments;
 pub mod edit;

@@ -42,8 +42,6 @@ pub struct Endpoints<'a> {
     pub discard: SocketAddr,
     /// A directory that exists during the run.
     pub scratch: &'a Path,
-    /// The directory that contains those of the nodes, if the user has chosen one.
-    pub dir: Option<&'a Path>,
 }
 
 /// The configurations of a scenario, safe to run.

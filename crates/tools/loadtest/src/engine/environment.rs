@@ -89,7 +89,6 @@ impl TestEnvironment {
             write_url: receiver.url(),
             discard: discard.address(),
             scratch: scratch.path(),
-            dir: options.dir.as_deref(),
         };
         let Isolated { config, mut changes, jobs, pipeline, mut notes, absent_files } =
             isolate(options.sandbox.as_deref(), &scenario, &endpoints)?;

@@ -120,7 +120,6 @@ impl LoadTestSandbox {
             write_url: format!("http://{ADDRESS_PLACEHOLDER}{WRITE_PATH}"),
             discard: ADDRESS_PLACEHOLDER,
             scratch,
-            dir: None,
         };
         let fetcher = self.fetcher(Some(config), environment, &endpoints)?;
         let source = match fleet {
@@ -156,12 +155,6 @@ impl LoadTestSandbox {
         if let Some(config) = config {
             let config = current.join(config);
             directories.extend(config.ancestors().find(|path| path.is_dir()).map(Path::to_owned));
-        }
-
-        // Releases up to 1.1.0 resolved a relative path in the directory of each node.
-        if let Some(dir) = endpoints.dir {
-            let node = current.join(dir).join("node-1");
-            directories.extend(std::fs::create_dir_all(&node).is_ok().then_some(node));
         }
 
         let environment = environment.iter().cloned().collect();

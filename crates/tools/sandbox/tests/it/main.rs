@@ -52,7 +52,6 @@ fn isolate_scenario(files: &[(&str, &str)], mut scenario: Scenario) -> Result<Is
         write_url: "http://127.0.0.1:2/write".to_owned(),
         discard: ([127, 0, 0, 1], 3).into(),
         scratch: dir.path(),
-        dir: None,
     };
     let isolated =
         LoadTestSandbox(&FAMILIES).isolate(&scenario, &endpoints).map_err(|error| error.to_string())?;
