@@ -9,6 +9,7 @@ use std::fmt;
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::{Digest, Sha256};
+use syntax::EncodingError;
 
 /// The minimum key length in bytes. One recorded handshake allows offline guessing, which a password-like key
 /// would not withstand. 16 random bytes do.
@@ -47,6 +48,9 @@ pub enum KeyError {
          key first: generate one with `openssl rand -hex 32`"
     )]
     TooMany(usize),
+    /// Text in an unsupported encoding. Its bytes would be another key than the same text on other nodes.
+    #[error("the key file {0}")]
+    Encoding(EncodingError),
 }
 
 /// The secret that all nodes of a cluster share. Only a keyed hash state is stored, never the bytes, and
@@ -67,11 +71,13 @@ impl Key {
     /// Parses a key file with one key per line. Surrounding white space and empty lines are ignored.
     ///
     /// # Errors
-    /// A length outside [`MIN_KEY_BYTES`]..=[`MAX_KEY_BYTES`], or more than [`MAX_KEYS`] keys.
+    /// A length outside [`MIN_KEY_BYTES`]..=[`MAX_KEY_BYTES`], more than [`MAX_KEYS`] keys, or text in an
+    /// unsupported encoding.
     pub fn new(content: &[u8]) -> Result<Self, KeyError> {
         let text = syntax::decode_text(content);
         let mut secrets: Vec<&[u8]> = match &text {
             Ok(text) => text.split(['\n', '\r']).map(|line| trim_key(line).as_bytes()).collect(),
+            Err(error @ EncodingError::Nul) => return Err(KeyError::Encoding(*error)),
             // A key need not be text.
             Err(_) => content.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).collect(),
         };
@@ -278,6 +284,12 @@ mod tests {
             both.verify_proof(&transcript, &key("1123456789abcdef").opener_proof(&transcript)).is_some(),
             "a byte-order mark on the second line must be ignored"
         );
+    }
+
+    #[test]
+    fn text_in_unsupported_encoding_is_rejected() {
+        let without_mark = &utf16("0123456789abcdef", u16::to_le_bytes)[2..];
+        assert_eq!(Key::new(without_mark).unwrap_err(), KeyError::Encoding(EncodingError::Nul));
     }
 
     #[test]

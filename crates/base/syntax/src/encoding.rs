@@ -16,6 +16,9 @@ pub enum EncodingError {
     /// The data has a byte-order mark of UTF-16, but is invalid.
     #[error("has a UTF-16 byte order mark but is not valid UTF-16: save it as UTF-8")]
     Utf16,
+    /// The data decodes, but no text has this character. UTF-32 and UTF-16 without its mark do.
+    #[error("contains NUL characters, so it is not UTF-8 text: save it as UTF-8")]
+    Nul,
 }
 
 /// Decodes a user-written file, such as a configuration, secret, certificate or target list.
@@ -32,6 +35,7 @@ pub enum EncodingError {
 /// Returns an error if the bytes are not valid in one of these encodings.
 pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, EncodingError> {
     match UTF_8.decode(bytes) {
+        (text, _, false) if text.contains('\0') => Err(EncodingError::Nul),
         (text, _, false) => Ok(text),
         (_, encoding, true) if encoding == UTF_8 => Err(EncodingError::Utf8),
         (_, _, true) => Err(EncodingError::Utf16),
@@ -79,6 +83,8 @@ mod tests {
             (b"\xef\xbb\xbfab\xff", EncodingError::Utf8),
             (b"\xff\xfea", EncodingError::Utf16),
             (b"\xff\xfe\x00\xd8a\0", EncodingError::Utf16),
+            (b"k\0e\0y\0", EncodingError::Nul),
+            (b"\xff\xfe\0\0k\0\0\0", EncodingError::Nul),
         ] {
             assert_eq!(decode_text(bytes), Err(error), "{bytes:x?}");
         }

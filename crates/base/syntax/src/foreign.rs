@@ -54,7 +54,7 @@ impl ForeignFormat {
     /// Returns the remedy, which is the conversion command if the format has one.
     pub fn help(self, text: &str) -> String {
         let help = match self {
-            Self::Binary => "check that the path names the configuration",
+            Self::Binary => "check that the path names the configuration, and save it as UTF-8",
             Self::Html => {
                 "if the file was downloaded, use the URL of the raw file and check for an error page"
             }

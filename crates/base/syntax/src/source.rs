@@ -34,6 +34,7 @@ pub fn source_from_bytes<'a>(file_name: &str, bytes: &'a [u8]) -> Result<Cow<'a,
             }
             EncodingError::Utf8 => (position_at(bytes, valid_bytes), "illegal UTF-8 encoding"),
             EncodingError::Utf16 => (Position::default(), "illegal UTF-16 encoding"),
+            EncodingError::Nul => (Position::default(), "illegal NUL character"),
         };
         let is_text = message != ForeignFormat::Binary.message();
         let error = Diagnostic::error(&file, Span::new(position, position), message);
