@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use cluster::{Cluster, PeerCall, PeerError, RequestOf, ResponseOf};
 use futures_util::StreamExt as _;
-use futures_util::future::join;
 use tokio::time::{Instant, timeout_at};
 
 use crate::Api;
@@ -75,8 +74,9 @@ pub(crate) async fn ask_all<Q: NodeQuery>(
     request: &RequestOf<Q>,
     subject: &str,
 ) -> Responses<Q> {
-    let others = ask_others(api, query, request, subject);
-    let ((mut responses, mut missing), own) = join(others, query.respond(api, request)).await;
+    // A response may block this task, which must not count against the peers' deadline.
+    let own = query.respond(api, request).await;
+    let (mut responses, mut missing) = ask_others(api, query, request, subject).await;
 
     match own {
         Ok(response) => responses.insert(0, (api.name.to_string(), response)),
