@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::confirm::CONFIRM_TIMEOUT;
 use super::planning::PlanOutcome;
+use super::wiring::Rewired;
 use super::{Engine, LoadTrigger, RemovedComponents, imports};
 use crate::drain::{abort, drain};
 use crate::error::{Findings, LoadError, LoadReport};
@@ -205,7 +206,9 @@ impl Engine {
         }
         self.notify_wired();
         // A busy component may apply its arguments after the deadline.
-        self.is_rewired |= Instant::now() >= deadline;
+        if Instant::now() >= deadline {
+            self.rewired = Some(Rewired::Overdue);
+        }
         warnings.sort_by_position();
         if warnings.has_errors() {
             return Err(LoadError::Degraded(findings(warnings)));

@@ -24,6 +24,7 @@ use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use self::imports::ImportMonitor;
 use self::propagation::Propagation;
+use self::wiring::Rewired;
 use crate::controller::Shared;
 use crate::drain::{abort, drain};
 use crate::error::{LoadError, LoadReport};
@@ -74,7 +75,7 @@ pub(crate) struct Engine {
     imports: ImportMonitor,
     propagation: Propagation,
     /// Whether the paths between components may have changed since the components were notified.
-    is_rewired: bool,
+    rewired: Option<Rewired>,
     /// Components that reloads removed and that may still be finishing.
     removed: Vec<RemovedComponents>,
     removal_deadline: Duration,
@@ -110,7 +111,7 @@ impl Engine {
             replan_error: None,
             imports,
             propagation: Propagation::default(),
-            is_rewired: false,
+            rewired: None,
             removed: Vec::new(),
             removal_deadline,
             removed_items: RemovedItems::default(),
@@ -129,7 +130,8 @@ impl Engine {
             self.dispatch();
 
             let next_sweep = self.next_sweep;
-            let must_notify = self.is_rewired && self.propagation.is_idle();
+            let must_notify = self.rewired.is_some() && self.propagation.is_idle();
+            let notify_by = self.rewired.and_then(Rewired::deadline);
             tokio::select! {
                 biased;
                 // A reply is dropped if the caller has stopped waiting.
@@ -149,9 +151,13 @@ impl Engine {
                 () = sleep_until(next_sweep.unwrap_or_else(Instant::now)), if next_sweep.is_some() => self.sweep_removed_items().await,
                 () = changes.arrived() => self.take_changes(),
                 Some(evaluation) = self.propagation.next() => drop(self.finish(evaluation)),
-                () = wiring.changed() => self.is_rewired = true,
+                () = wiring.changed() => self.mark_rewired(),
                 () = wiring::outputs_applied(self.graph.clone()), if must_notify => {
-                    self.is_rewired = false;
+                    self.rewired = None;
+                    self.notify_wired();
+                }
+                () = sleep_until(notify_by.unwrap_or_else(Instant::now)), if notify_by.is_some() => {
+                    self.rewired = Some(Rewired::Overdue);
                     self.notify_wired();
                 }
                 id = restarts.next() => self.restart(&id),

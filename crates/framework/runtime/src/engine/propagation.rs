@@ -115,8 +115,9 @@ impl Engine {
             .and_then(|position| self.graph.nodes().get(position))
             .cloned();
         let (node, outcome) = (node?, outcome?);
-        if !matches!(outcome, EvaluationOutcome::Done | EvaluationOutcome::Awaiting) {
-            self.is_rewired |= node.live.control().is_some_and(|control| control.has_receiver());
+        let is_changed = !matches!(outcome, EvaluationOutcome::Done | EvaluationOutcome::Awaiting);
+        if is_changed && node.live.control().is_some_and(|control| control.has_receiver()) {
+            self.mark_rewired();
         }
 
         let mut findings = Diagnostics::new();

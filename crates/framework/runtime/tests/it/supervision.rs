@@ -225,3 +225,20 @@ async fn a_failed_component_that_is_removed_is_not_restarted() {
     sleep(Duration::from_secs(100)).await;
     assert_eq!(harness.director.events_of(&["build"]), [""; 0]);
 }
+
+/// An exporter keeps its backlog until it is notified.
+#[tokio::test(start_paused = true)]
+async fn restarted_component_is_wired_while_another_is_busy() {
+    let config =
+        format!("{CONFIG}\nfake.node \"source\" {{}}\nfake.node \"busy\" {{ value = fake.node.source.out }}");
+    let (harness, _) = start_harness(&config).await;
+    harness.director.inject_fault("block fake.node.busy");
+    harness.director.hold("fake.node.busy");
+    harness.director.send_command("fake.node.source", FakeCommand::Export(1_i64.to_value()));
+
+    harness.director.send_command(COMPONENT_ID, FakeCommand::Panic("ouch"));
+    harness.director.wait_for("run fake.node.a").await;
+    harness.director.inject_fault("record-wiring fake.node.a");
+    harness.director.wait_for("wired fake.node.a").await;
+    assert!(harness.director.events_of(&["update"]).is_empty());
+}

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use component::{
     BuildError, Component, ComponentHttp, Context, Event, HttpReply, HttpRequest, MetricsReceiver,
     ModuleSource, ModuleSourceData, NoExports, Registration, Replicas, RunError, Setup, UnstableFeature,
+    WiringListener,
 };
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
@@ -34,6 +35,7 @@ pub struct Node {
     commands: mpsc::UnboundedReceiver<FakeCommand>,
     receiver: MetricsReceiver,
     _listener: Option<TcpListener>,
+    _wiring: Arc<Input>,
 }
 
 #[derive(Clone, Debug, PartialEq, Block)]
@@ -117,7 +119,9 @@ impl Component for Node {
         }
         let exports = Exports { out: arguments.value.clone(), receiver: receiver.clone() };
         let commands = director.register(setup.id());
-        Ok((Self { arguments, director, commands, receiver, _listener: listener }, exports))
+        let wiring = Arc::new(Input(setup.id().to_owned(), director.clone()));
+        setup.listen_to_wiring(&wiring);
+        Ok((Self { arguments, director, commands, receiver, _listener: listener, _wiring: wiring }, exports))
     }
 
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
@@ -197,6 +201,14 @@ impl Consume<Samples> for Input {
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         assert!(!self.1.has_fault("queues", &self.0), "fault in queues");
         visitor.gate(&Capacity::Available);
+    }
+}
+
+impl WiringListener for Input {
+    fn wired(&self) {
+        if self.1.has_fault("record-wiring", &self.0) {
+            self.1.record(format!("wired {}", self.0));
+        }
     }
 }
 
