@@ -14,7 +14,8 @@ pub struct ProxyConfig {
     /// URL of the proxy, optionally with a user name and password. The scheme is `http`, `https`, `socks5` or
     /// `socks5h`. A bare `host:port` means `http://host:port`.
     pub proxy_url: ProxyUrl,
-    /// Comma-separated IP addresses, CIDR ranges and domain names that bypass the proxy. Requires
+    /// Comma-separated hosts that bypass the proxy: IP addresses and domain names with an optional port, CIDR
+    /// ranges, or `*`. If it is set, loopback addresses bypass the proxy too. Requires
     /// `proxy_url`.
     pub no_proxy: String,
     /// Whether to read the proxy settings from `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`. Cannot be combined
