@@ -414,6 +414,12 @@ impl Cluster {
             && self.peers().iter().any(|peer| peer.is_self && peer.ready && peer.state == State::Participant)
     }
 
+    /// Whether all nodes run on this host, which is certain if they reach this node over loopback.
+    #[must_use]
+    pub fn is_on_one_host(&self) -> bool {
+        self.shared.config.advertise_addr.ip().is_loopback()
+    }
+
     /// Whether the traffic between nodes is encrypted.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {

@@ -7,6 +7,7 @@ use error_kind::ClassifiedError;
 use syntax::{Block, Stability};
 
 use crate::context::{Context, Setup};
+use crate::footprint::Footprint;
 use crate::permission::Permission;
 
 /// A component takes arguments, publishes exports and owns its state in a run loop.
@@ -33,6 +34,10 @@ pub trait Component: Sized + Send + 'static {
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
         Vec::new()
     }
+
+    /// Adds what makes this component's results differ from those with other arguments: its destinations, the
+    /// labels that it gives to all data, and any use of the own host.
+    fn declare_footprint(_arguments: &Self::Arguments, _footprint: &mut Footprint) {}
 
     /// Creates the component and its initial exports.
     ///

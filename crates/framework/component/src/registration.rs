@@ -18,6 +18,7 @@ use crate::availability::Unavailable;
 use crate::component::{BuildError, Component, RunError, UnstableFeature};
 use crate::context::{Context, DebugReply, ResourceHold, Setup, Stop};
 use crate::exporter;
+use crate::footprint::Footprint;
 use crate::health::HealthCell;
 use crate::instance::{ErasedArguments, Instance, InstanceControl, MAX_DEBUG_REQUESTS, SendUpdate};
 use crate::module_source::ModuleSource;
@@ -78,6 +79,7 @@ pub struct Registration {
     decode: Decode,
     unstable_features: fn(&dyn ErasedArguments) -> Vec<UnstableFeature>,
     permissions: fn(Option<&dyn ErasedArguments>) -> Vec<Permission>,
+    declare_footprint: fn(&dyn ErasedArguments, &mut Footprint),
     build: Build,
 }
 
@@ -97,6 +99,7 @@ impl Registration {
             decode: decode::<C::Arguments>,
             unstable_features: unstable_features::<C>,
             permissions: permissions::<C>,
+            declare_footprint: declare_footprint::<C>,
             build: build::<C>,
         }
     }
@@ -120,6 +123,7 @@ impl Registration {
             decode: decode::<A>,
             unstable_features: |_| Vec::new(),
             permissions: |_| Vec::new(),
+            declare_footprint: |_, _| {},
             build: |_, _, _| Err(BuildError::new("this build has no implementation of the component")),
         }
     }
@@ -184,6 +188,11 @@ impl Registration {
     #[must_use]
     pub fn permissions(&self, arguments: Option<&dyn ErasedArguments>) -> Vec<Permission> {
         (self.permissions)(arguments)
+    }
+
+    /// See [`Component::declare_footprint`].
+    pub fn declare_footprint(&self, arguments: &dyn ErasedArguments, footprint: &mut Footprint) {
+        (self.declare_footprint)(arguments, footprint);
     }
 
     /// Builds an instance. Must be called inside the data runtime.
@@ -269,6 +278,12 @@ fn unstable_features<C: Component>(arguments: &dyn ErasedArguments) -> Vec<Unsta
 
 fn permissions<C: Component>(arguments: Option<&dyn ErasedArguments>) -> Vec<Permission> {
     C::permissions(arguments.and_then(|arguments| arguments.as_any_ref().downcast_ref()))
+}
+
+fn declare_footprint<C: Component>(arguments: &dyn ErasedArguments, footprint: &mut Footprint) {
+    if let Some(arguments) = arguments.as_any_ref().downcast_ref() {
+        C::declare_footprint(arguments, footprint);
+    }
 }
 
 fn build<C: Component>(

@@ -24,6 +24,14 @@ pub enum Replicas {
     Routed(Related),
 }
 
+impl Replicas {
+    /// Whether nodes with equal [footprints](crate::Footprint) can share the component's work.
+    #[must_use]
+    pub const fn can_share(self) -> bool {
+        matches!(self, Self::Clustered(_) | Self::Combined | Self::Stateful(_) | Self::Routed(_))
+    }
+}
+
 /// What a component reads, which determines whether all nodes read the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input {

@@ -15,6 +15,7 @@ use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
 use tokio::sync::Notify;
 use tracing::field::Empty;
 
+use crate::footprint;
 use crate::graph::{Graph, MissingExports, Node};
 use crate::live::InstanceState;
 use crate::metrics::Metrics;
@@ -325,13 +326,20 @@ impl Evaluator {
             && inputs_before.is_some_and(|before| are_same_values(&inputs, &before));
         let last = node.live.last();
         let cached = if is_unchanged { &last.arguments } else { &node.decoded };
-        let arguments = cached.clone().map_or_else(|| self.decode(node, exports, warnings), Ok)?;
+        let arguments = cached.clone().map_or_else(|| self.decode(node, &exports, warnings), Ok)?;
         if let Some(import) = &node.pending_import {
             node.live.evaluated(Some(arguments));
             node.live.waiting_for(import.clone());
             return Ok(EvaluationOutcome::Awaiting);
         }
-        let is_same = last.arguments.is_some_and(|last| are_same_arguments(&*last, &*arguments));
+        let has_new_footprint =
+            node.live.footprint().replace(footprint::derive(graph, node, &exports, &*arguments));
+        if has_new_footprint && trigger == EvaluationTrigger::Exports {
+            // A load evaluates the dependants anyway.
+            self.changes.add(node.id.clone());
+        }
+        let is_same = last.arguments.is_some_and(|last| are_same_arguments(&*last, &*arguments))
+            && !(has_new_footprint && node.can_share());
         let build = match (node.kind, last.instance_state) {
             (Kind::Component(registration), InstanceState::None) => Some(registration),
             (Kind::Component(registration), InstanceState::Exited)
@@ -367,10 +375,10 @@ impl Evaluator {
     fn decode(
         &self,
         node: &Node,
-        exports: Vec<(&str, Value)>,
+        exports: &[(&str, Value)],
         warnings: &Warnings,
     ) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
-        let scope = node.scope.scope_with(exports).with_warnings(warnings);
+        let scope = node.scope.scope_with(exports.iter().cloned()).with_warnings(warnings);
         node.kind.decode(&node.block, &scope, self.stability).inspect_err(|findings| {
             // Only an environment variable is missing. Placeholder exports let the dependants run.
             if !findings.has_errors() {
@@ -455,13 +463,18 @@ impl Evaluator {
                 changes.add(id.clone());
             }
         };
+        let mut services = self.services.clone();
+        if node.can_share() {
+            services = services.with(node.live.footprint().clone());
+        }
+
         Host {
             id: node.id.clone(),
             module_path: node.module.label(),
             local_id: node.local_id().to_owned(),
             data_path: self.storage.join(&*node.id),
             configured_paths: graph.data_dirs(&self.storage),
-            services: self.services.clone(),
+            services,
             on_export: Arc::new(on_export),
         }
     }

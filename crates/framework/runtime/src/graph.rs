@@ -64,6 +64,11 @@ impl Node {
         self.module.local_id(&self.id)
     }
 
+    /// Whether the node is a component whose work the nodes of a cluster can share.
+    pub fn can_share(&self) -> bool {
+        matches!(self.kind, Kind::Component(registration) if registration.replicas.can_share())
+    }
+
     /// Whether the node exports definitions of custom components.
     pub fn provides_module_source(&self) -> bool {
         matches!(self.kind, Kind::Component(registration) if registration.provides_module_source())

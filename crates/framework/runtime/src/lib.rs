@@ -43,6 +43,7 @@ mod drain;
 mod engine;
 mod error;
 mod evaluate;
+mod footprint;
 mod foreach;
 mod graph;
 mod import;

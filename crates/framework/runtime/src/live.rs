@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use component::{
-    ClassifiedError, ErasedArguments, Health, HealthState, InstanceControl, RunError, Stop, panic_message,
+    ClassifiedError, ErasedArguments, FootprintCell, Health, HealthState, InstanceControl, RunError, Stop,
+    panic_message,
 };
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
@@ -25,7 +26,7 @@ type RunLoop = BoxFuture<'static, Result<(), RunError>>;
 
 /// The live state of a node.
 #[derive(Default)]
-pub(crate) struct LiveState(Mutex<State>);
+pub(crate) struct LiveState(Mutex<State>, FootprintCell);
 
 struct State {
     /// The arguments of the last successful evaluation.
@@ -149,6 +150,11 @@ pub(crate) enum InstanceState {
 
 /// Methods for evaluation.
 impl LiveState {
+    /// Returns the footprint as of the last successful evaluation.
+    pub fn footprint(&self) -> &FootprintCell {
+        &self.1
+    }
+
     pub fn last(&self) -> LastEvaluation {
         let state = self.0.lock();
         let instance_state = match &state.instance {

@@ -19,8 +19,8 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use component::{
-    Admission, Buffering, BuildError, Fanout, Flush, Parts, PeerInput, Permission, Setup, Stability,
-    Transform,
+    Admission, Buffering, BuildError, Fanout, Flush, Footprint, Parts, PeerInput, Permission, Setup,
+    Stability, Transform,
 };
 use futures_util::future::BoxFuture;
 use model::flow::Capacity;
@@ -98,6 +98,10 @@ impl<T: Routed> Transform for Clustered<T> {
 
     fn permissions(arguments: Option<&T::Arguments>) -> Vec<Permission> {
         T::permissions(arguments)
+    }
+
+    fn declare_footprint(arguments: &T::Arguments, footprint: &mut Footprint) {
+        T::declare_footprint(arguments, footprint);
     }
 
     fn new(arguments: &T::Arguments, setup: &Setup) -> Result<Self, BuildError> {

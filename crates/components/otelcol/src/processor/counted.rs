@@ -4,7 +4,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use component::{BuildError, Fanout, Observer, Parts, Permission, Setup, Stability, Transform};
+use component::{BuildError, Fanout, Footprint, Observer, Parts, Permission, Setup, Stability, Transform};
 use otlp::{Kind, Otlp, Telemetry};
 use prometheus::{HistogramVec, IntCounterVec};
 
@@ -33,6 +33,10 @@ impl<T: Transform<Signal = Otlp>> Transform for Counted<T> {
 
     fn permissions(arguments: Option<&T::Arguments>) -> Vec<Permission> {
         T::permissions(arguments)
+    }
+
+    fn declare_footprint(arguments: &T::Arguments, footprint: &mut Footprint) {
+        T::declare_footprint(arguments, footprint);
     }
 
     fn new(arguments: &T::Arguments, setup: &Setup) -> Result<Self, BuildError> {

@@ -14,6 +14,7 @@ use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup, Stop};
 use crate::drop_trace;
 use crate::fanout::Fanout;
+use crate::footprint::Footprint;
 use crate::permission::Permission;
 use crate::receiver::Receiver;
 use crate::tap::Tap;
@@ -95,6 +96,10 @@ impl<T: Transform> Component for TransformComponent<T> {
 
     fn permissions(arguments: Option<&T::Arguments>) -> Vec<Permission> {
         T::permissions(arguments)
+    }
+
+    fn declare_footprint(arguments: &T::Arguments, footprint: &mut Footprint) {
+        T::declare_footprint(arguments, footprint);
     }
 
     fn build(arguments: T::Arguments, setup: &Setup) -> Result<(Self, T::Exports), BuildError> {

@@ -14,6 +14,7 @@ pub use self::parts::{Admission, Buffering, Flush, LabelEditor, Parts, PeerInput
 use crate::component::BuildError;
 use crate::context::Setup;
 use crate::fanout::Fanout;
+use crate::footprint::Footprint;
 use crate::permission::Permission;
 use crate::receiver::Receiver;
 
@@ -44,6 +45,9 @@ pub trait Transform: Sized + Send + Sync + 'static {
     fn permissions(_arguments: Option<&Self::Arguments>) -> Vec<Permission> {
         Vec::new()
     }
+
+    /// See [`Component::declare_footprint`](crate::Component::declare_footprint).
+    fn declare_footprint(_arguments: &Self::Arguments, _footprint: &mut Footprint) {}
 
     /// Creates the transform. Metrics that are looked up by name keep their values across argument updates.
     ///

@@ -36,6 +36,7 @@ pub(crate) use self::findings::FindingCollector;
 pub(crate) use self::imports::{ContentChoice, PlanContext, ReplaceableImport, ResolvedImports};
 pub use self::isolation::{Isolation, validate_isolated};
 pub(crate) use self::links::wrap_argument;
+pub(crate) use self::secrets::{is_env_function, is_secret_attribute};
 pub(crate) use self::unchanged::{are_same_values, is_same_value};
 use self::values::{StaticValues, Variables};
 use crate::catalog::Catalog;

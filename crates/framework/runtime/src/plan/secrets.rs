@@ -124,11 +124,15 @@ fn visit_secret_defaults(
     secret.filter_map(|argument| argument.default.as_ref()).for_each(visit);
 }
 
+/// Whether the attribute with this name is a secret, or contains secrets.
+pub(crate) fn is_secret_attribute(schema: &Schema, name: &str) -> bool {
+    schema.field(name).is_some_and(|field| field.type_name.contains(SECRET))
+        || schema.map_of.as_ref().is_some_and(|info| info.name.contains(SECRET))
+}
+
 fn visit_schema(schema: &Schema, body: &Body, visit: &mut dyn FnMut(&Expr)) {
     for attribute in body.attributes() {
-        let named = schema.field(&attribute.name.name).map(|field| &field.type_name);
-        let map = schema.map_of.as_ref().map(|info| info.name.clone());
-        if named.is_some_and(|name| name.contains(SECRET)) || map.is_some_and(|name| name.contains(SECRET)) {
+        if is_secret_attribute(schema, &attribute.name.name) {
             visit(&attribute.value);
         } else {
             visit_credential_urls(&attribute.value, visit);
@@ -202,7 +206,7 @@ pub(super) fn literal_ranges(expr: &Expr, ranges: &mut Vec<Range<usize>>) {
     }
 }
 
-fn is_env_function(function: &Expr) -> bool {
+pub(crate) fn is_env_function(function: &Expr) -> bool {
     references(function).iter().any(|name| ["sys.env", "env"].contains(&&*name.dotted()))
 }
 

@@ -4,6 +4,7 @@
 
 mod environment;
 mod evaluation;
+mod footprints;
 mod health;
 mod introspection;
 mod isolation;

@@ -4,7 +4,7 @@ use component::{Input, Replicas};
 use syntax::Schema;
 use syntax::ast::{Body, Expr, ExprKind};
 
-use super::{address, is_scrape};
+use super::is_scrape;
 use crate::Environment;
 use crate::targets::is_false;
 use crate::wiring::{Component, Module};
@@ -105,6 +105,6 @@ fn listed_addresses<'a>(component: &Component<'a>) -> Vec<&'a Expr> {
 fn is_remote(expr: &Expr) -> bool {
     match &expr.kind {
         ExprKind::Array(addresses) => !addresses.is_empty() && addresses.iter().all(is_remote),
-        _ => expr.string_literal().is_some_and(|text| !address::may_be_own_host(&text)),
+        _ => expr.string_literal().is_some_and(|text| !component::may_be_own_host(&text)),
     }
 }

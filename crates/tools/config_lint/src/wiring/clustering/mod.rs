@@ -4,7 +4,6 @@
 //! The components declare what replicas do with them ([`Replicas`]). A warning needs evidence: whatever may
 //! differ between nodes, such as a variable in a selector, is assumed to restrict a source to its node.
 
-mod address;
 mod external_labels;
 mod input;
 mod senders;

@@ -20,8 +20,9 @@ const OWN_FORMS: [&str; 8] = [":///", "://:", "@/", "(:", "=/", "%2F", "[::1]", 
 /// Whether `address` may be the node's own host. It is `host:port`, a URL, a path or a data source name.
 ///
 /// The components parse addresses in many ways, so this looks for signs of the own host anywhere in the text.
-/// A sign in the wrong position, such as a user named `unix`, only suppresses a warning.
-pub(super) fn may_be_own_host(address: &str) -> bool {
+/// A sign in the wrong position, such as a user named `unix`, only keeps work on each node.
+#[must_use]
+pub fn may_be_own_host(address: &str) -> bool {
     let is_separator = |character: char| !character.is_ascii_alphanumeric() && !".-_".contains(character);
     let is_own =
         |word: &str| OWN_HOST.contains(&word) || OWN_NETWORKS.iter().any(|network| word.starts_with(network));
