@@ -129,11 +129,8 @@ fn accepts_utf8_and_utf16_and_rejects_other_encodings() {
     assert_eq!(syntax::source_from_bytes("f", b"\xff\xfea\0").unwrap(), "a");
     assert_eq!(syntax::source_from_bytes("f", b"\xfe\xff\0a").unwrap(), "a");
     assert_eq!(message(b"\xff\xfea"), "f: illegal UTF-16 encoding");
-    for utf32 in [b"\xff\xfe\0\0a\0\0\0", b"\0\0\xfe\xff\0\0\0a"] {
-        let formatted = syntax::source_from_bytes("f", utf32).and_then(|text| syntax::format("f", &text));
-        let error = formatted.unwrap_err().to_string();
-        assert!(error.contains("the file is binary"), "{error}");
-    }
+    assert_eq!(message(b"\xff\xfe\0\0a\0\0\0"), "f: illegal NUL character");
+    assert!(message(b"\0\0\xfe\xff\0\0\0a").contains("the file is binary"));
     assert_eq!(message(b"a = 1\nb = \"\xff\""), "f:2:6: illegal UTF-8 encoding");
     assert_eq!(syntax::source_from_bytes("f", b"\xef\xbb\xbfa = 1").unwrap(), "\u{feff}a = 1");
 }
