@@ -3,18 +3,16 @@
 use std::net::IpAddr;
 
 use async_trait::async_trait;
-use hickory_resolver::{
-    TokioResolver,
-    net::NetError,
-    proto::rr::{Name, RData},
-};
-use net::dns::{Sources, system_resolver};
+use hickory_resolver::net::NetError;
+use hickory_resolver::proto::rr::{RData, RecordType};
+use net::dns::{Resolver, Sources};
 
+use super::LOOKUP_TIMEOUT;
 use super::dns::{Dns, LookupError};
 
 /// Resolves over the system's name servers, hosts file and search list.
 pub struct SystemDns {
-    resolver: Result<TokioResolver, String>,
+    resolver: Result<Resolver, String>,
 }
 
 impl SystemDns {
@@ -22,13 +20,13 @@ impl SystemDns {
     /// no resolver.
     pub fn new() -> Self {
         // Peers change faster than record TTLs, so a cached response would hide new ones.
-        let built = system_resolver(Sources::Uncached);
+        let built = Resolver::system(Sources::Uncached, Some(LOOKUP_TIMEOUT));
         Self {
             resolver: built.map_err(|error| format!("the system's DNS configuration is unusable: {error}")),
         }
     }
 
-    fn resolver(&self) -> Result<&TokioResolver, LookupError> {
+    fn resolver(&self) -> Result<&Resolver, LookupError> {
         self.resolver.as_ref().map_err(|error| LookupError::Failed(error.clone()))
     }
 }
@@ -45,15 +43,12 @@ impl Dns for SystemDns {
         if let Ok(address) = host.parse::<IpAddr>() {
             return Ok(vec![address]);
         }
-        let host = dns_name(host)?;
-        let found = self.resolver()?.lookup_ip(host).await.map_err(lookup_error)?;
-        Ok(found.iter().collect())
+        non_empty(self.resolver()?.addresses(host).await)
     }
 
     async fn srv_targets(&self, name: &str) -> Result<Vec<String>, LookupError> {
-        let name = dns_name(name)?;
-        let found = self.resolver()?.srv_lookup(name).await.map_err(lookup_error)?;
-        let targets = found.answers().iter().filter_map(|record| match &record.data {
+        let records = non_empty(self.resolver()?.records(name, RecordType::SRV).await)?;
+        let targets = records.iter().filter_map(|record| match record {
             RData::SRV(srv) => Some(srv.target.to_utf8()),
             _ => None,
         });
@@ -61,17 +56,11 @@ impl Dns for SystemDns {
     }
 }
 
-/// Parses a name leniently. By default hickory rejects underscores within a label, as in Docker's
-/// `tasks.stack_service`.
-fn dns_name(text: &str) -> Result<Name, LookupError> {
-    Name::from_str_relaxed(text).map_err(|error| LookupError::Failed(error.to_string()))
-}
-
-fn lookup_error(error: NetError) -> LookupError {
-    if error.is_nx_domain() || error.is_no_records_found() {
-        LookupError::NoRecords
-    } else {
-        LookupError::Failed(error.to_string())
+fn non_empty<T>(result: Result<Vec<T>, NetError>) -> Result<Vec<T>, LookupError> {
+    match result {
+        Ok(found) if found.is_empty() => Err(LookupError::NoRecords),
+        Ok(found) => Ok(found),
+        Err(error) => Err(LookupError::Failed(error.to_string())),
     }
 }
 
@@ -85,7 +74,7 @@ mod tests {
     async fn names_with_underscores_are_looked_up() {
         // No servers are needed, because the resolver handles names below `invalid` locally.
         let config = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
-        let resolver = net::dns::resolver(config, ResolverOpts::default(), Sources::Uncached);
+        let resolver = Resolver::new(&config, ResolverOpts::default(), Sources::Uncached, None);
         let dns = SystemDns { resolver: Ok(resolver.unwrap()) };
         assert_eq!(dns.ips("tasks.shop_collector.invalid.").await, Err(LookupError::NoRecords));
         assert_eq!(dns.srv_targets("tasks.shop_collector.invalid.").await, Err(LookupError::NoRecords));

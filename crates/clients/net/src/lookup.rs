@@ -7,20 +7,18 @@
 //! - It discards the A records if the AAAA query fails.
 //! - It queries all name servers in parallel, and accepts the first `NXDOMAIN`.
 //!
-//! hickory cannot replace the system resolver. It does not try the next name server after a timeout or an
-//! error response, and it prefers a search domain to the hosts file. It also does not sort addresses by their
-//! routes, or map the zone of an IPv6 address to an interface.
+//! [`Resolver`] cannot replace the system resolver. It prefers a search domain to the hosts file, and does not
+//! sort addresses by their routes, or map the zone of an IPv6 address to an interface.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 use std::{io, vec};
 
 use futures_util::future::BoxFuture;
-use hickory_resolver::config::{LookupIpStrategy, ResolverConfig, ResolverOpts, ServerOrderingStrategy};
-use hickory_resolver::proto::rr::Name;
+use hickory_resolver::config::{LookupIpStrategy, ResolverConfig, ResolverOpts};
 use hickory_resolver::system_conf::read_system_conf;
 
-use crate::dns::{self, Sources};
+use crate::dns::{Resolver, Sources};
 
 /// The maximum time that the fallback adds to a failed lookup.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -57,32 +55,27 @@ async fn fallback(host: &str) -> Option<Vec<IpAddr>> {
 
 async fn lookup_with(config: ResolverConfig, mut options: ResolverOpts, host: &str) -> Option<Vec<IpAddr>> {
     options.ip_strategy = LookupIpStrategy::Ipv4thenIpv6;
-    options.server_ordering_strategy = ServerOrderingStrategy::UserProvidedOrder;
-    options.num_concurrent_reqs = 1;
     // The system resolver has already checked the hosts file.
-    let resolver = dns::resolver(config, options, Sources::NameServers).ok()?;
+    let resolver = Resolver::new(&config, options, Sources::NameServers, Some(TIMEOUT)).ok()?;
 
-    // Strict parsing rejects underscores, as in Docker's `tasks.stack_service`.
-    let name = Name::from_str_relaxed(host).ok()?;
-    let addresses: Vec<IpAddr> = resolver.lookup_ip(name).await.ok()?.iter().collect();
+    let addresses = resolver.addresses(host).await.ok()?;
     (!addresses.is_empty()).then_some(addresses)
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use hickory_resolver::Hosts;
     use hickory_resolver::config::{ConnectionConfig, NameServerConfig};
     use hickory_resolver::proto::op::{Message, ResponseCode};
     use hickory_resolver::proto::rr::rdata::A;
-    use hickory_resolver::proto::rr::{RData, Record, RecordType};
+    use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
     use tokio::net::UdpSocket;
 
     use super::*;
 
     /// The number of a mock server that responds to every query with `SERVFAIL`.
     const BROKEN: u8 = 0;
+    /// The number of a mock server that knows no names.
+    const PUBLIC: u8 = 255;
 
     /// Starts a name server that resolves `app.ns.found.test` to 192.0.2.`number` and fails its AAAA query.
     async fn mock_server(number: u8) -> NameServerConfig {
@@ -97,7 +90,7 @@ mod tests {
                 response.metadata.recursion_available = true;
                 response.add_query(query.clone());
                 let name = query.name().to_ascii().to_lowercase();
-                let exists = name == "app.ns.found.test.";
+                let exists = name == "app.ns.found.test." && number != PUBLIC;
                 if exists && number != BROKEN && query.query_type() == RecordType::A {
                     let data = RData::A(A::new(192, 0, 2, number));
                     response.add_answers([Record::from_rdata(query.name().clone(), 60, data)]);
@@ -105,6 +98,10 @@ mod tests {
                     response.metadata.response_code = ResponseCode::ServFail;
                 } else if !name.ends_with(".empty.test.") {
                     response.metadata.response_code = ResponseCode::NXDomain;
+                }
+                if number == 1 {
+                    // The first server must not win merely by responding first.
+                    tokio::time::sleep(Duration::from_millis(10)).await;
                 }
                 socket.send_to(&response.to_vec().unwrap(), client).await.unwrap();
             }
@@ -140,33 +137,30 @@ mod tests {
         assert_eq!(resolve(&["empty.test.", "found.test."], 5, "other").await, None);
     }
 
-    /// If this test or the next fails after an update, reconsider using hickory alone with musl.
+    fn resolver(servers: Vec<NameServerConfig>, timeout: Option<Duration>) -> Resolver {
+        let config = ResolverConfig::from_parts(None, Vec::new(), servers);
+        Resolver::new(&config, ResolverOpts::default(), Sources::NameServers, timeout).unwrap()
+    }
+
     #[tokio::test]
-    async fn hickory_alone_does_not_try_the_next_name_server() {
-        let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+    async fn first_name_server_decides() {
+        for (numbers, expected) in [([1, PUBLIC], vec![IpAddr::from([192, 0, 2, 1])]), ([PUBLIC, 2], vec![])]
+        {
+            let resolver = resolver(vec![mock_server(numbers[0]).await, mock_server(numbers[1]).await], None);
 
-        for first in [mock_server(BROKEN).await, server_at(silent.local_addr().unwrap())] {
-            let config = ResolverConfig::from_parts(None, Vec::new(), vec![first, mock_server(2).await]);
-            let mut options = ResolverOpts::default();
-            options.timeout = Duration::from_millis(100);
-
-            assert_eq!(lookup_with(config, options, "app.ns.found.test.").await, None);
+            assert_eq!(resolver.addresses("app.ns.found.test").await.unwrap(), expected);
         }
     }
 
     #[tokio::test]
-    async fn hickory_alone_prefers_a_search_domain_to_the_hosts_file() {
-        let search = vec![Name::from_ascii("ns.found.test.").unwrap()];
-        let config = ResolverConfig::from_parts(None, search, vec![mock_server(1).await]);
-        let mut resolver = dns::resolver(config, ResolverOpts::default(), Sources::NameServers).unwrap();
+    async fn next_name_server_is_queried_after_a_failure_or_a_timeout() {
+        let silent = UdpSocket::bind("127.0.0.1:0").await.unwrap();
 
-        let mut hosts = Hosts::default();
-        hosts.read_hosts_conf(&b"192.0.2.9 app other"[..]).unwrap();
-        resolver.set_hosts(Arc::new(hosts));
+        for first in [mock_server(BROKEN).await, server_at(silent.local_addr().unwrap())] {
+            let resolver = resolver(vec![first, mock_server(2).await], Some(Duration::from_secs(1)));
 
-        for (host, number) in [("other", 9), ("app", 1)] {
-            let addresses: Vec<_> = resolver.lookup_ip(host).await.unwrap().iter().collect();
-            assert_eq!(addresses, [IpAddr::from([192, 0, 2, number])], "{host}");
+            let addresses = resolver.addresses("app.ns.found.test").await.unwrap();
+            assert_eq!(addresses, [IpAddr::from([192, 0, 2, 2])]);
         }
     }
 }

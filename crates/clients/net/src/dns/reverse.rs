@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use hickory_resolver::TokioResolver;
+use hickory_resolver::proto::rr::{Name, RecordType};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-use super::{Sources, system_resolver};
+use super::{Resolver, Sources};
 
 /// The maximum time for which a lookup delays a sender's data.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -53,7 +53,7 @@ struct Entry {
 pub struct ReverseCache {
     policy: ReversePolicy,
     /// Created by the first lookup. `None` if the system's configuration is unusable.
-    resolver: OnceLock<Option<TokioResolver>>,
+    resolver: OnceLock<Option<Resolver>>,
     entries: Mutex<HashMap<IpAddr, Entry>>,
 }
 
@@ -110,9 +110,12 @@ impl ReverseCache {
     }
 
     async fn look_up(&self, address: IpAddr) -> Option<Vec<String>> {
-        let resolver = self.resolver.get_or_init(|| system_resolver(Sources::All).ok()).as_ref()?;
-        let response = timeout(LOOKUP_TIMEOUT, resolver.reverse_lookup(address)).await.ok()?.ok()?;
-        Some(response.answers().iter().map(|record| record.data.to_string()).collect())
+        let create = || Resolver::system(Sources::All, Some(LOOKUP_TIMEOUT)).ok();
+        let resolver = self.resolver.get_or_init(create).as_ref()?;
+
+        let name = Name::from(address).to_ascii();
+        let records = timeout(LOOKUP_TIMEOUT, resolver.records(&name, RecordType::PTR)).await.ok()?.ok()?;
+        Some(records.iter().map(ToString::to_string).collect())
     }
 }
 
@@ -131,7 +134,7 @@ mod tests {
         let cache = ReverseCache::new(policy);
 
         let config = ResolverConfig::from_parts(None, Vec::new(), Vec::new());
-        let resolver = crate::dns::resolver(config, ResolverOpts::default(), Sources::NameServers);
+        let resolver = Resolver::new(&config, ResolverOpts::default(), Sources::NameServers, None);
         cache.resolver.get_or_init(|| resolver.ok());
         cache
     }

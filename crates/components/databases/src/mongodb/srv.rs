@@ -1,25 +1,34 @@
 //! DNS seed list discovery for `mongodb+srv://`
 //! (<https://github.com/mongodb/specifications/blob/master/source/initial-dns-seedlist-discovery/initial-dns-seedlist-discovery.md>).
 
+use std::time::Duration;
+
 use component::{ClassifiedError, ErrorKind};
-use hickory_resolver::proto::rr::RData;
-use net::dns::{Sources, system_resolver};
+use hickory_resolver::proto::rr::{RData, RecordType};
+use net::dns::{Resolver, Sources};
 
 use super::uri::{Address, Uri};
+
+/// The time in which all name servers are tried. The lookup is part of a scrape, which has 10 s by default.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Returns the URI with its hosts and options resolved from SRV and TXT records.
 pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, ClassifiedError> {
     let Some(Address::Tcp(name, _)) = uri.hosts.first() else {
         return Err("mongodb_uri has no host name".into());
     };
-    let resolver = system_resolver(Sources::All)
+    let resolver = Resolver::system(Sources::All, Some(LOOKUP_TIMEOUT))
         .map_err(|error| format!("cannot use the system's DNS configuration: {error}"))?;
     let service = format!("_{}._tcp.{name}.", uri.srv_service);
-    let lookup = resolver
-        .srv_lookup(service)
+    let records = resolver
+        .records(&service, RecordType::SRV)
         .await
         .map_err(|error| ErrorKind::Dns.error(format!("{name}: {error}")))?;
-    let servers = lookup.answers().iter().filter_map(|record| match &record.data {
+    if records.is_empty() {
+        return Err(ErrorKind::Dns.error(format!("{name}: no SRV records found for {service}")));
+    }
+
+    let servers = records.iter().filter_map(|record| match record {
         RData::SRV(server) => Some((server.target.to_utf8().trim_end_matches('.').to_owned(), server.port)),
         _ => None,
     });
@@ -30,9 +39,9 @@ pub async fn resolve_seed_list(uri: &Uri) -> Result<Uri, ClassifiedError> {
     }
     let mut uri = uri.clone();
     uri.hosts = servers.into_iter().map(|(host, port)| Address::Tcp(host, port)).collect();
-    let options = resolver.txt_lookup(format!("{name}.")).await; // TXT records are optional.
-    for record in options.iter().flat_map(|lookup| lookup.answers()) {
-        if let RData::TXT(text) = &record.data {
+    let options = resolver.records(&format!("{name}."), RecordType::TXT).await; // TXT records are optional.
+    for record in options.iter().flatten() {
+        if let RData::TXT(text) = record {
             uri.add_txt_options(&String::from_utf8_lossy(&text.txt_data.concat()));
         }
     }

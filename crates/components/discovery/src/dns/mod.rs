@@ -54,7 +54,7 @@ pub struct Dns {
     arguments: Arguments,
     kind: lookup::RecordKind,
     /// Replaces the system resolver in tests.
-    resolver: Option<lookup::Resolver>,
+    resolver: Option<net::dns::Resolver>,
     /// The targets from the last successful lookup of each name.
     last_targets: BTreeMap<String, Vec<Target>>,
 }
@@ -101,16 +101,19 @@ impl Discovery for Dns {
     /// its previous targets.
     async fn refresh(&mut self, metrics: &Metrics) -> RefreshResult {
         // Reload the system configuration on every refresh, because it changes with the network.
-        let resolver = match &self.resolver {
-            Some(resolver) => resolver.clone(),
-            None => match lookup::system_resolver() {
+        let system_resolver;
+        let resolver = if let Some(resolver) = &self.resolver {
+            resolver
+        } else {
+            system_resolver = match lookup::system_resolver() {
                 Ok(resolver) => resolver,
                 Err(error) => return RefreshResult::failed(error),
-            },
+            };
+            &system_resolver
         };
         let Arguments { names, port, .. } = &self.arguments;
         let results =
-            join_all(names.iter().map(|name| lookup::targets(&resolver, name, self.kind, *port))).await;
+            join_all(names.iter().map(|name| lookup::targets(resolver, name, self.kind, *port))).await;
         let mut failures = Vec::new();
         let first_empty =
             names.iter().zip(&results).find(|(_, result)| result.as_ref().is_ok_and(Vec::is_empty));

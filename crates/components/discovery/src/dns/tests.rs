@@ -45,15 +45,14 @@ async fn server() -> (SocketAddr, Zone) {
     (address, zone)
 }
 
-fn resolver(address: SocketAddr) -> lookup::Resolver {
+fn resolver(address: SocketAddr) -> net::dns::Resolver {
     let mut connection = ConnectionConfig::udp();
     connection.port = address.port();
     let server = NameServerConfig::new(address.ip(), true, vec![connection]);
-    let config = ResolverConfig::from_parts(None, Vec::new(), vec![server]);
+    let config = ResolverConfig::from_parts(None, vec![name("one."), name("two.")], vec![server]);
     let mut options = ResolverOpts::default();
     options.attempts = 0;
-    let servers = net::dns::resolver(config, options, net::dns::Sources::Uncached).unwrap();
-    lookup::Resolver { servers, search: vec![name("one."), name("two.")] }
+    net::dns::Resolver::new(&config, options, net::dns::Sources::Uncached, None).unwrap()
 }
 
 fn name(text: &str) -> Name {
