@@ -1,5 +1,7 @@
 //! The registry of component families, through which the runtime finds every component by name.
 
+#[cfg(test)]
+mod footprint_tests;
 pub mod reference;
 pub mod schema;
 

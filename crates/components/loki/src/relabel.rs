@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use component::{BuildError, Fanout, Parts, RelabelRules, RuleBlock, Setup, Staged, Transform};
+use component::{BuildError, Fanout, Footprint, Parts, RelabelRules, RuleBlock, Setup, Staged, Transform};
 use drop_report::{DropReporter, RuleFinder};
 use model::Labels;
 use model::flow::Consume as _;
@@ -66,6 +66,10 @@ impl Transform for Relabel {
             processed: counter("loki_relabel_entries_processed", "Total number of log entries processed")?,
             written: counter("loki_relabel_entries_written", "Total number of log entries forwarded")?,
         })
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        RuleBlock::declare_footprint(&arguments.rule, footprint);
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {

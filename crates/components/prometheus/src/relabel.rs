@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, Fanout, LabelEditor, Metrics, MetricsReceiver, Parts, RelabelRules, RuleBlock, Setup,
-    Transform,
+    BuildError, Fanout, Footprint, LabelEditor, Metrics, MetricsReceiver, Parts, RelabelRules, RuleBlock,
+    Setup, Transform,
 };
 use drop_report::{DropReporter, RuleFinder};
 use model::flow::{Consume as _, CopyCost, Samples};
@@ -136,6 +136,10 @@ impl Transform for Relabel {
             written: counter("alloy_prometheus_relabel_metrics_written", "Total number of metrics written")?,
             reporter: RelabelReporter::new(setup),
         })
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        RuleBlock::declare_footprint(&arguments.rule, footprint);
     }
 
     fn outputs(arguments: &Arguments) -> Vec<MetricsReceiver> {

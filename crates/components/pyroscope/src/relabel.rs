@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use component::{BuildError, Fanout, RelabelRules, RuleBlock, Setup, Transform};
+use component::{BuildError, Fanout, Footprint, RelabelRules, RuleBlock, Setup, Transform};
 use drop_report::{DropReporter, RuleFinder};
 use model::flow::Consume as _;
 use model::profiles::{Profile, Profiles};
@@ -69,6 +69,10 @@ impl Transform for Relabel {
                 "Total number of profiles dropped by relabeling rules",
             )?,
         })
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        RuleBlock::declare_footprint(&arguments.rule, footprint);
     }
 
     fn outputs(arguments: &Arguments) -> Vec<ProfilesReceiver> {

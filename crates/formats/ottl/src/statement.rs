@@ -10,6 +10,7 @@ use crate::functions::{Arguments, FunctionDef, Implementation};
 use crate::parser;
 use crate::path::EvalContext;
 use crate::scratch::Scratch;
+use crate::tree::NodeKind;
 
 /// A compiled statement, which edits each record that meets its condition.
 #[derive(Debug)]
@@ -26,6 +27,22 @@ impl Statement {
     /// Returns an error if the statement is invalid or uses a name that the context does not define.
     pub fn parse(text: &str, context: Context) -> Result<Self, Error> {
         Self::compile(text, context).map_err(|error| error.in_text(text))
+    }
+
+    /// Returns the key and the value if `text` sets an entry to a string without a condition, as
+    /// `set(attributes["site"], "a")` does.
+    #[must_use]
+    pub fn constant_assignment(text: &str) -> Option<(String, String)> {
+        let statement = parser::statement(text).ok().filter(|statement| statement.condition.is_none())?;
+        let ("set", [target, value]) = (&*statement.edit.name, &*statement.edit.arguments) else {
+            return None;
+        };
+        let NodeKind::Path(path) = &target.value.kind else { return None };
+
+        match (&path.fields.last()?.keys.last()?.kind, &value.value.kind) {
+            (NodeKind::Text(key), NodeKind::Text(value)) => Some((key.clone(), value.clone())),
+            _ => None,
+        }
     }
 
     fn compile(text: &str, context: Context) -> Result<Self, CompileError> {

@@ -12,6 +12,8 @@ use model::{Labels, LabelsBuilder};
 use parking_lot::Mutex;
 use syntax::{Block, Capsule, FromValue, ToValue, Value, ValueError};
 
+use crate::footprint::Footprint;
+
 /// The name of the capsule in messages.
 const CAPSULE_NAME: &str = "RelabelRules";
 /// The number of inputs that a [`RuleUsage`] samples. Finding the last dropping rule needs several.
@@ -60,6 +62,15 @@ impl RuleBlock {
             replacement: self.replacement.clone(),
             action: self.action.parse::<Action>().map_err(|error| self.unknown_action(&error))?,
         })
+    }
+
+    /// Adds the labels that rules set regardless of their input.
+    pub fn declare_footprint(blocks: &[Self], footprint: &mut Footprint) {
+        for rule in blocks {
+            if rule.source_labels.is_empty() && matches!(rule.action.parse(), Ok(Action::Replace)) {
+                footprint.add(&rule.target_label, &rule.replacement);
+            }
+        }
     }
 
     fn unknown_action(&self, error: &model::relabel::Error) -> String {

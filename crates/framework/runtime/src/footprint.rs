@@ -5,7 +5,7 @@
 
 use std::cell::OnceCell;
 
-use component::{ErasedArguments, Footprint, Input, Replicas};
+use component::{ErasedArguments, Footprint, Input, Locality, Replicas, may_be_own_host};
 use syntax::ast::{Body, Expr, ExprKind};
 use syntax::{Schema, Scope, Value};
 
@@ -31,6 +31,13 @@ pub(crate) fn derive(
             let is_source = registration.replicas == Replicas::Clustered(Input::Targets);
             collector.body(&node.block.body, node.kind.schema(), is_source.then_some("targets"));
             registration.declare_footprint(arguments, &mut collector.footprint);
+
+            // Enrichment from the targets of a local Docker daemon or kubelet reads the own host.
+            if let Replicas::Exports(Input::Address(name)) = registration.replicas
+                && collector.is_own_host(name)
+            {
+                collector.footprint.restrict(Locality::Host);
+            }
         }
         Kind::Argument | Kind::Export => collector.body(&node.block.body, node.kind.schema(), None),
         Kind::Setting(_) | Kind::Custom | Kind::Import(_) | Kind::Foreach => {}
@@ -91,8 +98,7 @@ impl Collector<'_> {
 
     /// Adds the value of an expression if it is text, such as the content of a file, and not a secret.
     fn add_text(&mut self, name: &str, expr: &Expr) {
-        let scope = self.scope.get_or_init(|| self.node.scope.scope_with(self.exports.iter().cloned()));
-        let value = syntax::eval(expr, scope).unwrap_or_default();
+        let value = self.eval(expr);
         let text = match &value {
             Value::OptionalSecret(text) => text.as_plain(),
             other => other.as_str(),
@@ -101,6 +107,17 @@ impl Collector<'_> {
         if let Some(text) = text {
             self.footprint.add(name, text);
         }
+    }
+
+    /// Whether an argument is an address of the own host, which is also the default.
+    fn is_own_host(&self, argument: &str) -> bool {
+        let address = self.node.block.body.attribute(argument);
+        address.is_none_or(|address| self.eval(&address.value).as_str().is_some_and(may_be_own_host))
+    }
+
+    fn eval(&self, expr: &Expr) -> Value {
+        let scope = self.scope.get_or_init(|| self.node.scope.scope_with(self.exports.iter().cloned()));
+        syntax::eval(expr, scope).unwrap_or_default()
     }
 }
 

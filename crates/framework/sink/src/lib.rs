@@ -6,6 +6,7 @@
 mod counters;
 mod disk_queue;
 mod endpoint_key;
+mod footprint;
 mod idle_probe;
 mod names;
 mod outputs;
@@ -27,6 +28,7 @@ pub use ::transfer::fuzz_frame;
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
 pub use endpoint_key::{EndpointKey, Tolerance, TransferScope};
+pub use footprint::{declare_client, declare_headers};
 pub use idle_probe::{ConnectionCheck, ProbeStart};
 pub use names::{EndpointIdentity, validate_endpoints};
 pub use outputs::Outputs;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use component::{
     BuildError, ClassifiedError, Component, Context, EndpointCondition, EndpointFailure, ErrorKind, Event,
-    HealthCause, ProbeEffect, Receiver, RunError, Setup, Stop, UnstableFeature,
+    Footprint, HealthCause, ProbeEffect, Receiver, RunError, Setup, Stop, UnstableFeature,
 };
 use delivery::{
     DeadLetterRegistry, DeadLetters, DrainResult, EndpointId, FINAL_RESPONSE_TIMEOUT, Payload, Status,
@@ -23,6 +23,7 @@ use syntax::{Block, Stability};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::footprint::{declare_client, declare_url};
 use crate::idle_probe::{ConnectionCheck, IdleProbe};
 use crate::names::{EndpointIdentity, assign_names, match_successors};
 use crate::outputs::Outputs;
@@ -75,6 +76,10 @@ pub trait Writer: Sized + Send + Sync + 'static {
     fn unstable_features(_arguments: &Self::Arguments) -> Vec<UnstableFeature> {
         Vec::new()
     }
+
+    /// Adds what selects a destination or labels all data, besides the URL and the [client](Writer::client) of
+    /// each endpoint. See [`Component::declare_footprint`].
+    fn declare_footprint(_arguments: &Self::Arguments, _footprint: &mut Footprint) {}
 
     /// Creates the state that all endpoints share, and the consumer that passes input to `outputs`.
     ///
@@ -234,6 +239,14 @@ impl<W: Writer> Component for WriterComponent<W> {
 
     fn unstable_features(arguments: &W::Arguments) -> Vec<UnstableFeature> {
         W::unstable_features(arguments)
+    }
+
+    fn declare_footprint(arguments: &W::Arguments, footprint: &mut Footprint) {
+        for endpoint in W::endpoints(arguments) {
+            declare_url(endpoint.url(), footprint);
+            declare_client(W::client(&endpoint).0, footprint);
+        }
+        W::declare_footprint(arguments, footprint);
     }
 
     fn build(arguments: W::Arguments, setup: &Setup) -> Result<(Self, W::Exports), BuildError> {

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Setup, UnstableFeature};
+use component::{BuildError, Footprint, Setup, UnstableFeature};
 use delivery::{
     BufferConfig, Config, DEFAULT_MEMORY_BYTES, OpenedDelivery, Payload as _, QueueConfig, RetryLimit,
     WhenFull,
@@ -100,6 +100,14 @@ impl Writer for Write {
 
     fn exports(receiver: LogsReceiver) -> Exports {
         Exports { receiver }
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        arguments.external_labels.iter().for_each(|(name, value)| footprint.add(name, value));
+        for endpoint in &arguments.endpoint {
+            sink::declare_headers(&endpoint.headers, footprint);
+            footprint.add("tenant", &endpoint.tenant_id);
+        }
     }
 
     fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {

@@ -42,7 +42,9 @@ mod windows;
 use std::sync::OnceLock;
 use std::time::{Duration, Instant, SystemTime};
 
-use component::{Admission, Buffering, BuildError, Fanout, Flush, Parts, Receiver, Setup, Staged, Transform};
+use component::{
+    Admission, Buffering, BuildError, Fanout, Flush, Footprint, Parts, Receiver, Setup, Staged, Transform,
+};
 use drop_report::DropReporter;
 use model::flow::{Capacity, Downstream as _};
 use model::logs::{Lines, Logs};
@@ -171,6 +173,10 @@ impl Transform for Process {
             last_tick: Mutex::new(Instant::now()),
             drops: DropReporter::new(setup.health()),
         })
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        arguments.stage.iter().for_each(|stage| stage.declare_footprint(footprint));
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {

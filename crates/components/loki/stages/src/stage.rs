@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use component::BuildError;
+use component::{BuildError, Footprint, Locality};
 use prometheus::IntCounter;
 use reassembly::ReleaseScope;
 use self_metrics::Metrics;
@@ -135,6 +135,28 @@ impl StageBlock {
             Self::Json(stage) => stage.lint(),
             Self::Geoip(stage) => stage.lint(),
             _ => None,
+        }
+    }
+
+    /// Adds the labels and the tenant that the stage gives to all lines.
+    pub(super) fn declare_footprint(&self, footprint: &mut Footprint) {
+        match self {
+            Self::StaticLabels(stage) => {
+                for (name, value) in &stage.values {
+                    footprint.add(name, value.as_deref().unwrap_or_default());
+                }
+            }
+            Self::Tenant(stage) if !stage.value.is_empty() => footprint.add("tenant", &stage.value),
+            _ if self.exposes_metrics() => footprint.restrict(Locality::Node),
+            _ => {}
+        }
+    }
+
+    /// Whether the stage has results that only this process serves.
+    fn exposes_metrics(&self) -> bool {
+        match self {
+            Self::Match(block) => block.stage.iter().any(Self::exposes_metrics),
+            other => matches!(other, Self::Metrics(_)),
         }
     }
 }

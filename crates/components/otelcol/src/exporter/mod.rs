@@ -34,7 +34,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use ::otlp::{Kind, Otlp};
-use component::{BuildError, Setup};
+use component::{BuildError, Footprint, Setup};
 use delivery::{DeadLetters, Delivery, DrainResult, OpenedDelivery, Payload as _, Status};
 use http::HeaderValue;
 use model::flow::{Consume, TenantKey};
@@ -180,6 +180,15 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 
     fn exports(input: Consumer) -> Exports {
         Exports { input }
+    }
+
+    fn declare_footprint(arguments: &E::Arguments, footprint: &mut Footprint) {
+        for target in E::targets(arguments) {
+            sink::declare_headers(&target.auth.headers, footprint);
+            if let TransportConfig::S3(uploader) = &target.transport {
+                uploader.declare_footprint(footprint);
+            }
+        }
     }
 
     fn endpoints(arguments: &E::Arguments) -> Vec<Target> {

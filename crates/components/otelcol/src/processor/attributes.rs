@@ -1,7 +1,7 @@
 //! `otelcol.processor.attributes`: modifies the attributes of spans, log records and data points, following
 //! `internal/coreinternal/attraction` in the OpenTelemetry Collector.
 
-use component::{BuildError, Fanout, Setup, Transform};
+use component::{BuildError, Fanout, Footprint, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{Entry, Level, Origin, Otlp, Telemetry, Value};
 use regex::Regex;
@@ -284,6 +284,17 @@ impl Transform for Attributes {
             .collect::<Result<_, _>>()
             .map_err(BuildError::new)?;
         Ok(Self { selector, actions })
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        if arguments.include.is_some() || arguments.exclude.is_some() {
+            return;
+        }
+        for action in arguments.action.iter().flat_map(CompiledAction::new) {
+            if let CompiledAction::Set { insert: true, key, source: Source::Fixed(value), .. } = action {
+                footprint.add(&key, &*value.to_text());
+            }
+        }
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {

@@ -1,7 +1,7 @@
 //! `otelcol.processor.transform`: modifies telemetry with OTTL statements. The `ottl` crate implements the
 //! language.
 
-use component::{BuildError, DropRecorder, Fanout, Setup, Transform};
+use component::{BuildError, DropRecorder, Fanout, Footprint, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{Entry, Kind, Otlp, Telemetry};
 use ottl::{Condition, Context, Scratch, Statement};
@@ -228,6 +228,18 @@ impl Transform for TransformProcessor {
             dropped: DropRecorder::new(setup),
             failures: StatementFailures::new(setup)?,
         })
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        let blocks = [&arguments.trace_statements, &arguments.metric_statements, &arguments.log_statements];
+        let unconditional = blocks.into_iter().flatten().filter(|block| block.conditions.is_empty());
+        let Statements { trace, metric, log } = &arguments.statements;
+
+        for text in unconditional.map(|block| &block.statements).chain([trace, metric, log]).flatten() {
+            if let Some((key, value)) = Statement::constant_assignment(text) {
+                footprint.add(&key, value);
+            }
+        }
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {

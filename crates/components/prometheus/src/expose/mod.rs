@@ -10,7 +10,9 @@ mod tests;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, Component, Context, Event, MetricsReceiver, RunError, Setup};
+use component::{
+    BuildError, Component, Context, Event, Footprint, Locality, MetricsReceiver, RunError, Setup,
+};
 use net::server::{HttpServerConfig, ServerMetrics};
 use push_source::Listeners;
 use syntax::Block;
@@ -72,6 +74,10 @@ impl Component for Expose {
     const NAME: &'static str = "prometheus.expose";
     type Arguments = Arguments;
     type Exports = Exports;
+
+    fn declare_footprint(_: &Arguments, footprint: &mut Footprint) {
+        footprint.restrict(Locality::Node);
+    }
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let store = Arc::new(Store::new(&arguments, memory::budget(), setup)?);

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
-use component::{BuildError, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
+use component::{BuildError, Footprint, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
 use model::Batch;
 use model::flow::{Consume, Samples, Visitor};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
@@ -125,6 +125,17 @@ impl Writer for RemoteWrite {
 
     fn exports(receiver: MetricsReceiver) -> Exports {
         Exports { receiver }
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        arguments.external_labels.iter().for_each(|(name, value)| footprint.add(name, value));
+        for endpoint in &arguments.endpoint {
+            sink::declare_headers(&endpoint.headers, footprint);
+            RuleBlock::declare_footprint(&endpoint.write_relabel_config, footprint);
+            if let Some(tenant) = &endpoint.tenant {
+                footprint.add("tenant", &tenant.default);
+            }
+        }
     }
 
     fn endpoints(arguments: &Arguments) -> Vec<EndpointConfig> {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use component::{BuildError, Setup};
+use component::{BuildError, Footprint, Setup};
 use delivery::{
     BufferConfig, Config, DEFAULT_MEMORY_BYTES, OpenedDelivery, Payload as _, QueueConfig, RetryLimit,
     WhenFull,
@@ -91,6 +91,13 @@ impl Writer for Write {
 
     fn exports(receiver: ProfilesReceiver) -> Exports {
         Exports { receiver }
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        arguments.external_labels.iter().for_each(|(name, value)| footprint.add(name, value));
+        for endpoint in &arguments.endpoint {
+            sink::declare_headers(&endpoint.headers, footprint);
+        }
     }
 
     fn endpoints(arguments: &Arguments) -> Vec<Endpoint> {

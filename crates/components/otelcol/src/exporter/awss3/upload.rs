@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use component::ErrorKind;
+use component::{ErrorKind, Footprint};
 use delivery::{Outcome, Response};
 use http::{HeaderMap, HeaderValue, Uri};
 use jiff::Timestamp;
@@ -61,6 +61,14 @@ impl Uploader {
         let uploader = Self { endpoint, arguments: arguments.clone(), time_zone };
         uploader.object(Kind::Logs, "", Timestamp::UNIX_EPOCH)?;
         Ok(uploader)
+    }
+
+    /// Adds the location of the objects.
+    pub fn declare_footprint(&self, footprint: &mut Footprint) {
+        let settings = &self.arguments.s3_uploader;
+        let parts =
+            [&settings.s3_bucket, &settings.s3_base_prefix, &settings.s3_prefix, &settings.file_prefix];
+        footprint.add("objects", parts.map(String::as_str).join("/"));
     }
 
     /// Groups telemetry by the bucket and prefix that its resources select.

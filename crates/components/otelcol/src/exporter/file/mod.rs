@@ -12,7 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, FailureLog, HealthCause, RunError, Setup, Stop,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Footprint, HealthCause, Locality,
+    RunError, Setup, Stop,
 };
 use otlp::Telemetry;
 use pacing::{Backoff, Jitter};
@@ -164,6 +165,11 @@ impl Component for File {
     const STABILITY: Stability = Stability::PublicPreview;
     type Arguments = Arguments;
     type Exports = Exports;
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        footprint.add("path", &arguments.path);
+        footprint.restrict(Locality::Host);
+    }
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let metrics = Metrics::new(&Identified::new("exporter", Self::NAME, setup), setup)?;

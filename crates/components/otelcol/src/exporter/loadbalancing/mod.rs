@@ -10,8 +10,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, InstanceControl, Permission, PermissionScope,
-    RunError, Setup, Stop,
+    BuildError, ClassifiedError, Component, Context, Event, Footprint, InstanceControl, Permission,
+    PermissionScope, RunError, Setup, Stop,
 };
 use futures_util::FutureExt as _;
 use kubernetes::object::{Endpoints, Object as _};
@@ -257,6 +257,16 @@ impl Component for LoadBalancing {
     }
 
     /// Incoming telemetry waits until the first backends are resolved.
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        arguments.resolver.declare_footprint(footprint);
+
+        let client = &arguments.protocol.otlp.client;
+        if let Ok((http, auth)) = client.tls.http_client(client.auth.as_ref(), &client.headers) {
+            sink::declare_client(&http, footprint);
+            sink::declare_headers(&auth.headers, footprint);
+        }
+    }
+
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         // The inner exporter starts with a backlog, so the batch processors must reach its limits before.
         let batch_limits = BatchLimits::new(setup);

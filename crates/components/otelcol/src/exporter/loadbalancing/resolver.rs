@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use component::{ClassifiedError, ErrorKind};
+use component::{ClassifiedError, ErrorKind, Footprint};
 use kubernetes::object::Endpoints;
 use kubernetes::{Access, AnyView as _, HostEnvironment, Query, View, Watches};
 use prometheus::{GaugeVec, IntCounterVec};
@@ -102,6 +102,24 @@ impl ResolverConfig {
             return Err("resolver > aws_cloud_map: namespace and service_name must not be empty".to_owned());
         }
         Ok(())
+    }
+
+    /// Adds the name of the backends. Their resolved addresses change too often to identify them.
+    pub(super) fn declare_footprint(&self, footprint: &mut Footprint) {
+        for address in self.listed.iter().flat_map(|listed| &listed.hostnames) {
+            footprint.add_address(address);
+        }
+        if let Some(dns) = &self.dns {
+            footprint.add_address(&format!("{}:{}", dns.hostname, dns.port));
+        }
+        if let Some(kubernetes) = &self.kubernetes {
+            for port in &kubernetes.ports {
+                footprint.add("service", format!("{}:{port}", kubernetes.service));
+            }
+        }
+        if let Some(map) = &self.aws_cloud_map {
+            footprint.add("service", format!("{}.{}", map.service_name, map.namespace));
+        }
     }
 
     /// Returns the Service's namespace if the Kubernetes resolver is configured. An empty string means the

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use component::{
-    Admission, Buffering, BuildError, ClassifiedError, Fanout, Flush, Parts, Permission, PermissionScope,
-    Setup, Transform,
+    Admission, Buffering, BuildError, ClassifiedError, Fanout, Flush, Footprint, Locality, Parts, Permission,
+    PermissionScope, Setup, Transform,
 };
 use kubernetes::object::{Object as _, Pod};
 use kubernetes::{Access, AnyView as _, View, WatchStatus, Watches};
@@ -61,6 +61,15 @@ impl Transform for K8sAttributes {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Self::with_access(arguments, arguments.access(), setup)
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        let filter = &arguments.filter;
+        let selects_node =
+            !filter.node.is_empty() || filter.field.iter().any(|field| field.key == "spec.nodeName");
+        if selects_node && !arguments.passthrough {
+            footprint.restrict(Locality::Host);
+        }
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {

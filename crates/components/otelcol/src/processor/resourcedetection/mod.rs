@@ -10,8 +10,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use component::{
-    Admission, Buffering, BuildError, ClassifiedError, ErrorKind, Fanout, Flush, HealthCell, Parts, Setup,
-    Transform,
+    Admission, Buffering, BuildError, ClassifiedError, ErrorKind, Fanout, Flush, Footprint, HealthCell,
+    Locality, Parts, Setup, Transform,
 };
 use kubernetes::{Access, Api, HostEnvironment};
 use model::flow::{Capacity, Consume as _};
@@ -28,6 +28,8 @@ const LINK_LOCAL_METADATA_URL: &str = "http://169.254.169.254";
 const GCP_METADATA_URL: &str = "http://metadata.google.internal";
 /// The Docker Engine address to use if `DOCKER_HOST` is not set.
 const DEFAULT_DOCKER_HOST: &str = "unix:///var/run/docker.sock";
+/// The variable that the `env` detector reads.
+const ENV_ATTRIBUTES: &str = "OTEL_RESOURCE_ATTRIBUTES";
 /// The delay before a failed detection is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
@@ -70,6 +72,19 @@ impl Transform for ResourceDetection {
             detection: OnceLock::new(),
             health: setup.health().clone(),
         })
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        for detector in &arguments.detectors {
+            match detector {
+                Detector::Env => {
+                    footprint.add(ENV_ATTRIBUTES, std::env::var(ENV_ATTRIBUTES).unwrap_or_default())
+                }
+                Detector::Aks => {}
+                Detector::Eks if !platforms::has_machine_attributes(&arguments.eks) => {}
+                _ => footprint.restrict(Locality::Host),
+            }
+        }
     }
 
     fn outputs(arguments: &Arguments) -> Vec<Consumer> {
@@ -182,7 +197,7 @@ async fn run_detector(
 ) -> Result<DetectedAttributes, ClassifiedError> {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
     match detector {
-        Detector::Env => Ok(system::parse_env_attributes(&variable("OTEL_RESOURCE_ATTRIBUTES"))?),
+        Detector::Env => Ok(system::parse_env_attributes(&variable(ENV_ATTRIBUTES))?),
         Detector::System => Ok(system::detect_system(&arguments.system)),
         Detector::KubernetesNode => {
             let settings = &arguments.kubernetes_node;

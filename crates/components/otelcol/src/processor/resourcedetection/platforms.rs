@@ -128,6 +128,12 @@ pub(super) async fn eks(
     Ok(detected)
 }
 
+/// Whether the `eks` detector adds an attribute that differs between the machines of a cluster.
+pub(super) fn has_machine_attributes(settings: &Platform) -> bool {
+    let names = ["cloud.availability_zone", "host.id", "host.image.id", "host.name", "host.type"];
+    names.iter().any(|name| settings.is_enabled(name, &CLUSTER_DEFAULTS))
+}
+
 /// Detects an AKS cluster, that is, Kubernetes on an Azure virtual machine.
 pub(super) async fn aks(machine: &str, settings: &Platform) -> Result<DetectedAttributes, ClassifiedError> {
     let machine = MetadataClient::new(machine)?.azure_machine().await?;
