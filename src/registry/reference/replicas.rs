@@ -40,19 +40,25 @@ fn behavior(replicas: Replicas) -> String {
         }
         Replicas::Stateful(related) => return routing(related),
         Replicas::Routed(related) => {
-            return format!("{} So does `clustering`, without a second tier.", routing(related));
+            let (data, _) = related_data(related);
+            return format!("The nodes forward all {data} to one of them, unless `clustering` is disabled.");
         }
     };
     text.to_owned()
 }
 
-fn routing(related: Related) -> String {
-    let (data, key) = match related {
+/// Returns the related data, and the `routing_key` of `otelcol.exporter.loadbalancing` for it.
+fn related_data(related: Related) -> (&'static str, &'static str) {
+    match related {
         Related::Trace => ("spans of a trace", "traceID"),
         Related::Service => ("spans of a service", "service"),
         Related::Host => ("spans of a host", "attributes"),
         Related::Series => ("points of a series", "streamID"),
-    };
+    }
+}
+
+fn routing(related: Related) -> String {
+    let (data, key) = related_data(related);
 
     format!(
         "All {data} must reach the same node. `otelcol.exporter.loadbalancing` ensures that with \

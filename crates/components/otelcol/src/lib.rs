@@ -80,8 +80,8 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<PushComponent<extension::jaeger_remote_sampling::RemoteSampling>>(Replicas::Local),
     Registration::of::<TransformComponent<Counted<processor::attributes::Attributes>>>(Replicas::Local),
     Registration::of::<TransformComponent<processor::batch::Batch>>(Replicas::Local),
-    Registration::of::<TransformComponent<Counted<processor::cumulativetodelta::CumulativeToDelta>>>(
-        Replicas::Stateful(Related::Series),
+    Registration::of::<TransformComponent<Counted<Clustered<processor::cumulativetodelta::CumulativeToDelta>>>>(
+        Replicas::Routed(Related::Series),
     ),
     Registration::of::<TransformComponent<Clustered<processor::deltatocumulative::DeltaToCumulative>>>(
         Replicas::Routed(Related::Series),
@@ -89,15 +89,15 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<TransformComponent<processor::discovery::Discovery>>(Replicas::Local),
     Registration::of::<TransformComponent<Counted<processor::filter::Filter>>>(Replicas::Local),
     Registration::of::<TransformComponent<Counted<processor::groupbyattrs::GroupByAttrs>>>(Replicas::Local),
-    Registration::of::<TransformComponent<processor::interval::Interval>>(Replicas::Stateful(
+    Registration::of::<TransformComponent<Clustered<processor::interval::Interval>>>(Replicas::Routed(
         Related::Series,
     )),
     Registration::of::<TransformComponent<Counted<processor::k8sattributes::K8sAttributes>>>(Replicas::Local),
     Registration::of::<TransformComponent<Counted<processor::memory_limiter::MemoryLimiter>>>(
         Replicas::Local,
     ),
-    Registration::of::<TransformComponent<Counted<processor::metric_start_time::MetricStartTime>>>(
-        Replicas::Stateful(Related::Series),
+    Registration::of::<TransformComponent<Counted<Clustered<processor::metric_start_time::MetricStartTime>>>>(
+        Replicas::Routed(Related::Series),
     ),
     Registration::of::<TransformComponent<Counted<processor::probabilistic_sampler::Sampler>>>(
         Replicas::Local,

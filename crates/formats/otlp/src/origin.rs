@@ -22,6 +22,8 @@ pub struct Origin {
     pub attributes: NameValuePairs,
     /// The scrape target, if the cluster can move it to another node.
     pub target: Option<SourceId>,
+    /// Whether this node pulled the data from a source that it does not share with other nodes.
+    pub is_local: bool,
 }
 
 impl PartialEq for Origin {
@@ -30,6 +32,7 @@ impl PartialEq for Origin {
             && self.headers == other.headers
             && self.attributes == other.attributes
             && self.target == other.target
+            && self.is_local == other.is_local
     }
 }
 
@@ -42,6 +45,18 @@ impl Hash for Origin {
 }
 
 impl Origin {
+    /// Returns the origin of data that this node pulled from a source of its own.
+    #[must_use]
+    pub fn local() -> Self {
+        Self { is_local: true, ..Self::default() }
+    }
+
+    /// Returns whether the data belongs to the node that pulled it, and so is never forwarded to another.
+    #[must_use]
+    pub const fn is_pulled(&self) -> bool {
+        self.is_local || self.target.is_some()
+    }
+
     /// Iterates over the values of a header. The name is case-insensitive.
     pub fn header<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let has_name = move |(other, _): &&(Box<str>, Box<str>)| other.eq_ignore_ascii_case(name);

@@ -20,7 +20,7 @@ pub enum Replicas {
     Leader,
     /// The result is correct only if all related data reaches the same node.
     Stateful(Related),
-    /// Like [`Replicas::Stateful`], but with the `clustering` block the nodes forward related data to one owner.
+    /// Like [`Replicas::Stateful`], but the nodes forward related data to one owner.
     Routed(Related),
 }
 

@@ -162,13 +162,7 @@ pub fn convert_with_files(
     apply_clustering(&mut node, format, clustering, report);
 
     match node.value {
-        Value::Map(config) => {
-            let text = format.convert(config, extra, report);
-            if clustering != Clustering::Disabled {
-                warn_about_routed_components(&text, report);
-            }
-            Ok(text)
-        }
+        Value::Map(config) => Ok(format.convert(config, extra, report)),
         _ => Err("expected a YAML mapping; a configuration in Alloy's syntax needs no conversion".to_owned()),
     }
 }
@@ -189,25 +183,6 @@ fn apply_clustering(node: &mut Node, format: Format, clustering: Clustering, rep
             "every node of the cluster scrapes all targets of this file; add --clustering to share them, or \
              --clustering=false if they are local to each node",
         );
-    }
-}
-
-/// Warns about the components that need related data on one node. `--clustering` does not enable their
-/// forwarding, because a load balancer in front may already do that.
-fn warn_about_routed_components(text: &str, report: &mut Report) {
-    let (file, _) = syntax::parse("result", text);
-
-    for block in file.body.blocks() {
-        let replicas = report.catalog.registration(&block.full_name()).map(|component| component.replicas);
-        let has_block = block.body.blocks().any(|nested| nested.full_name() == "clustering");
-
-        if matches!(replicas, Some(component::Replicas::Routed(_))) && !has_block {
-            report.warn(&format!(
-                "each node of the cluster runs {} on only the data that it receives; add `clustering: {{enabled: \
-                 true}}` to its settings, or `enabled: false` behind a load balancer",
-                block.id()
-            ));
-        }
     }
 }
 

@@ -31,6 +31,13 @@ pub trait Downstream<S: Signal>: Consume<S> {
         durable
     }
 
+    /// Whether a sender must wait for its receipt, because of a durable queue or a [route](Visitor::route).
+    fn needs_receipt(&self, kind: S::Kind) -> bool {
+        let mut visitor = NeedsReceipt(false);
+        self.walk(kind, &mut visitor);
+        visitor.0
+    }
+
     /// Flushes all buffers and queues, in the order in which data passes them.
     fn flush_all(&self, kind: S::Kind) {
         self.walk(kind, &mut FlushAll);
@@ -80,6 +87,18 @@ pub trait Downstream<S: Signal>: Consume<S> {
 }
 
 impl<S: Signal, C: Consume<S> + ?Sized> Downstream<S> for C {}
+
+struct NeedsReceipt(bool);
+
+impl Visitor for NeedsReceipt {
+    fn queue(&mut self, queue: &dyn QueueControl) {
+        self.0 |= queue.is_durable();
+    }
+
+    fn route(&mut self) {
+        self.0 = true;
+    }
+}
 
 struct FlushAll;
 

@@ -14,6 +14,10 @@ pub trait Visitor {
     /// Visits a buffer, before the elements behind it, because flushing it fills them.
     fn buffer(&mut self, _buffer: &dyn Buffer) {}
 
+    /// Visits a component that forwards its input to other nodes. It holds a receipt until the owner has
+    /// accepted the data, which keeps the requests of a sender in order.
+    fn route(&mut self) {}
+
     /// Visits a gate.
     fn gate(&mut self, _gate: &dyn Gate) {}
 

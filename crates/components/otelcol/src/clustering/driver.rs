@@ -1,66 +1,58 @@
-//! The task that maintains a component's ring, sends its outbox and processes the messages of its peers.
+//! The task that maintains a component's ring and sends its outbox.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use bytes::Bytes;
 use cluster::ownership::Name;
-use cluster::{Cluster, Peer, Rejection, State};
+use cluster::{Peer, State};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
-use hashbrown::HashMap;
-use otlp::Telemetry;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::Routed;
-use super::forwarder::{Mode, Shared};
-use super::links::{Failure, Link, RequestId};
-use super::message::{Forward, Message, MessageError, MovedState as _, Record, Response};
+use super::forwarder::{Instance, Mode, Shared};
+use super::header::{Envelope, Header, MessageId, Terms};
+use super::hold::BEAT_INTERVAL;
+use super::inbound::{Incoming, listen};
+use super::links::{Failure, Link, Pressure, Progress};
+use super::message::{self, Forward, MovedState as _, Record};
 use super::routes::Routes;
 
 /// The time between receiving data of another owner and moving it. By then, the nodes usually agree.
 const MOVE_DELAY: Duration = Duration::from_secs(1);
-/// The number of messages that may wait for the driver. Each peer sends one at a time.
-const MAX_INCOMING: usize = 64;
+/// The interval at which an owner that waits for its peers polls them.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// A member that is lost after a shorter silence has refused connections, so its process has exited.
+const MIN_SILENCE: Duration = Duration::from_secs(5);
 
 const ABSENT_PEERS: &str = "some nodes do not run this component with clustering enabled, so the data that they \
     receive is processed apart; give all nodes the same configuration and release";
 const FAILING_PEERS: &str = "some nodes do not accept forwarded data, so related data may be processed apart; \
     the log names them, check their memory and the queues of their exporters";
 
-/// A message of a peer that waits for its response.
-struct Incoming {
-    body: Bytes,
-    reply: oneshot::Sender<Result<Response, NotClustered>>,
-}
-
-/// The component takes no part in the ring.
-struct NotClustered;
-
-/// A request that waits for its response.
-struct InFlight<S> {
-    peer: Name,
-    records: Vec<Record<S>>,
-    sent_at: Instant,
-}
-
 pub(super) struct Driver<T: Routed> {
-    shared: Arc<Shared<T>>,
+    pub(super) shared: Arc<Shared<T>>,
     call: Forward,
     incoming: mpsc::Receiver<Incoming>,
     /// The members and the mode from which the links were derived.
     members: Arc<Vec<Peer>>,
-    mode: Mode,
-    links: BTreeMap<Name, Link>,
-    last_request: RequestId,
-    in_flight: HashMap<RequestId, InFlight<T::Moved>>,
-    responses: FuturesUnordered<BoxFuture<'static, (RequestId, Result<(), Failure>)>>,
+    pub(super) mode: Mode,
+    pub(super) links: BTreeMap<Name, Link>,
+    /// Whether this node is in its own ring.
+    pub(super) is_owner: bool,
+    pub(super) ring_hash: u64,
+    /// See [`MessageId::run`].
+    run: u64,
+    responses: FuturesUnordered<BoxFuture<'static, (Name, Result<Progress, Failure>)>>,
     /// When the state of other owners is moved next.
     move_at: Option<Instant>,
+    /// Whether the current wait for the peers follows a change of the ring.
+    awaits_state: bool,
 }
 
 impl<T: Routed> Driver<T> {
@@ -74,47 +66,60 @@ impl<T: Routed> Driver<T> {
             call,
             incoming,
             members: Arc::default(),
-            mode: Mode::Disabled,
+            mode: Mode::default(),
             links: BTreeMap::new(),
-            last_request: RequestId::default(),
-            in_flight: HashMap::new(),
+            is_owner: false,
+            ring_hash: 0,
+            run: otlp::now(),
             responses: FuturesUnordered::new(),
             move_at: None,
+            awaits_state: false,
         }
     }
 
     /// Runs until a stopping component has sent everything, or its deadline has passed.
     pub async fn run(mut self) {
         loop {
-            self.follow_members();
-            self.move_state_if_due();
-            self.reroute();
+            self.refresh();
+            let wait_ends_at = self.release_hold();
 
-            let deadline = if let Mode::Stopping(deadline) = self.mode { Some(deadline) } else { None };
-            if deadline.is_some_and(|at| Instant::now() >= at || self.shared.outbox.lock().is_empty()) {
+            let now = Instant::now();
+            if self.mode.stop_at.is_some_and(|at| now >= at || self.shared.outbox.lock().is_empty()) {
                 break;
             }
 
-            let wake_at = [self.send_due(), self.move_at, deadline].into_iter().flatten().min();
+            let beat_at = self.shared.routes.load().has_peers().then(|| now + BEAT_INTERVAL);
+            let ack_at = self.shared.outbox.lock().acknowledge_overdue(now);
+            let times = [self.send_due(), self.move_at, self.mode.stop_at, wait_ends_at, beat_at, ack_at];
+            let wake_at = times.into_iter().flatten().min();
+            let is_alone = self.members.len() < 2 && self.links.is_empty() && self.is_owner;
+
             tokio::select! {
-                Some((id, result)) = self.responses.next() => self.complete(id, &result),
+                Some((peer, result)) = self.responses.next() => self.complete(&peer, &result),
                 Some(incoming) = self.incoming.recv() => self.respond(incoming),
                 () = self.shared.wake.notified() => {}
-                () = self.shared.cluster.peers_changed(&self.members) => {}
-                () = sleep_until(wake_at.unwrap_or_else(Instant::now)), if wake_at.is_some() => {}
+                () = self.shared.cluster.wait_for_peer(), if is_alone => {}
+                () = self.shared.cluster.peers_changed(&self.members), if !is_alone => {}
+                () = sleep_until(wake_at.unwrap_or(now)), if wake_at.is_some() => {}
             }
 
             // A steady flow of messages must not keep scrapes from this worker thread.
             tokio::task::yield_now().await;
         }
-
-        let mut outbox = self.shared.outbox.lock();
-        for (_, request) in self.in_flight.drain() {
-            outbox.put_back(&request.peer, request.records);
-        }
     }
 
-    /// Keeps one link for each other node that may own data.
+    /// Brings the ring up to date, and queues what other nodes own.
+    pub(super) fn refresh(&mut self) {
+        self.follow_members();
+        if self.shared.hold.lock().beat(self.shared.routes.load().has_peers()) {
+            self.poll_peers(Instant::now());
+        }
+
+        self.move_state_if_due();
+        self.reroute();
+    }
+
+    /// Keeps one link for each other member.
     fn follow_members(&mut self) {
         let members = self.shared.cluster.peers();
         let mode = *self.shared.mode.lock();
@@ -122,50 +127,121 @@ impl<T: Routed> Driver<T> {
             return;
         }
 
-        if mode != self.mode {
+        let previous = std::mem::replace(&mut self.mode, mode);
+        self.members = members;
+        self.end_links();
+
+        for peer in self.members.iter().filter(|peer| !peer.is_self && mode.terms.is_some()) {
+            let link = self.links.entry(peer.name.as_str().into()).or_insert_with(|| Link::new(peer.started));
+            link.follow(peer.started, is_eligible(peer));
+        }
+
+        if mode != previous {
             self.move_at = Some(Instant::now());
         }
-        (self.members, self.mode) = (members, mode);
-
-        let mut previous = std::mem::take(&mut self.links);
-        let peers = self.members.iter().filter(|peer| !peer.is_self && is_eligible(peer));
-        for peer in peers.filter(|_| mode != Mode::Disabled) {
-            let link = previous.remove(peer.name.as_str()).filter(|link| link.started == peer.started);
-            let link = link.unwrap_or_else(|| Link::new(peer.started, Instant::now()));
-            self.links.insert(peer.name.as_str().into(), link);
+        if mode.terms != previous.terms {
+            self.renegotiate();
         }
-
         self.update_ring();
-        self.report_exclusions();
     }
 
-    fn update_ring(&mut self) {
-        let own_name = self.shared.cluster.node_name();
-        let includes_self =
-            self.mode == Mode::Enabled && self.members.iter().any(|peer| peer.is_self && is_eligible(peer));
+    /// Ends the links to the nodes that are no longer members, except for those that may only be paused.
+    fn end_links(&mut self) {
+        // Nodes of release 1.3.0 do not wait, and neither can a node that is stopping.
+        let is_shared_with_version_1 = self.links.values().any(|link| link.needs_version_1);
+        let may_wait = self.mode.stop_at.is_none() && !is_shared_with_version_1;
 
+        for (name, link) in &mut self.links {
+            if self.mode.terms.is_none() {
+                link.end(false);
+            } else if self.members.binary_search_by(|peer| peer.name.as_str().cmp(name)).is_err() {
+                let lost = self.shared.cluster.lost_nodes().into_iter().find(|lost| lost.name == **name);
+
+                match lost.map(|lost| lost.silent_for.saturating_sub(lost.ago)) {
+                    Some(silence) if silence > MIN_SILENCE && may_wait && link.is_in_ring() => {
+                        link.keep_silent()
+                    }
+                    silence => link.end(silence.is_none()),
+                }
+            }
+        }
+    }
+
+    /// Finds out which peers share the component after its terms have changed.
+    fn renegotiate(&mut self) {
+        let is_explicit = self.is_explicit();
+
+        for link in self.links.values_mut() {
+            if link.needs_version_1 && !is_explicit {
+                link.needs_version_1 = false;
+                link.record_absent();
+            }
+            link.reconsider();
+        }
+        self.wait_for_peers();
+    }
+
+    fn is_explicit(&self) -> bool {
+        self.mode.terms.is_some_and(|terms| terms.is_explicit)
+    }
+
+    /// Derives the ring from the links.
+    pub(super) fn update_ring(&mut self) {
+        if self.links.values_mut().map(Link::take_withheld_state).filter(|has_withheld| *has_withheld).count()
+            > 0
+        {
+            self.shared.with_instance(|instance| instance.transform.expect_missing_state());
+        }
+        self.links.retain(|_, link| !link.is_obsolete());
+        self.report_exclusions();
+
+        let is_active = self.mode.terms.is_some() && self.mode.stop_at.is_none();
+        self.is_owner = is_active && self.members.iter().any(|peer| peer.is_self && is_eligible(peer));
+
+        let own_name = self.is_owner.then(|| self.shared.cluster.node_name().into());
         let peers = self.links.iter().filter(|(_, link)| link.is_in_ring()).map(|(name, _)| name.clone());
-        let mut nodes: Vec<Name> = peers.chain(includes_self.then(|| own_name.into())).collect();
+        let mut nodes: Vec<Name> = peers.chain(own_name).collect();
         nodes.sort_unstable();
-        if nodes == self.shared.routes.load().nodes() {
-            return;
+
+        if nodes != self.shared.routes.load().nodes() {
+            self.replace_ring(nodes);
+        }
+    }
+
+    fn replace_ring(&mut self, nodes: Vec<Name>) {
+        let shared = self.shared.clone();
+        self.ring_hash = xxh3_64(nodes.join("\n").as_bytes());
+        shared.metrics.ring_nodes.set(nodes.len() as i64);
+
+        let routes = Arc::new(Routes::new(nodes, shared.cluster.node_name()));
+        if routes.has_peers() || shared.routes.load().has_peers() {
+            let (component_id, nodes) = (&*shared.component_id, routes.nodes().len());
+            tracing::info!(component_id, nodes, "the nodes that share this component changed");
         }
 
-        tracing::info!(
-            component_id = &*self.shared.component_id,
-            nodes = nodes.len(),
-            "the nodes that share this component changed"
-        );
-        self.shared.metrics.ring_nodes.set(nodes.len() as i64);
-        self.shared.routes.store(Arc::new(Routes::new(nodes, own_name)));
+        let _ring = shared.ring_lock.write();
+        shared.routes.store(routes);
+        self.awaits_state = true;
+        self.wait_for_peers();
 
-        // A sender that has read the previous ring can add foreign state after the first move.
-        self.move_at = Some(Instant::now());
-        self.shared.has_foreign_state.store(true, Relaxed);
+        if T::IS_ORDERED {
+            self.move_state();
+            let held = shared.hold.lock().take_all();
+            self.redistribute(held.into_iter().map(Record::Input).collect());
+        } else {
+            // A sender that has read the previous ring can add foreign state after the first move.
+            self.move_at = Some(Instant::now());
+            shared.has_foreign_state.store(true, Relaxed);
+        }
+    }
+
+    /// Returns why a peer is outside the ring, unless that needs no action.
+    fn exclusion<'a>(&self, link: &'a Link) -> Option<&'a Failure> {
+        link.exclusion.as_ref().filter(|failure| self.is_explicit() || **failure != Failure::Absent)
     }
 
     fn report_exclusions(&self) {
-        let exclusions = || self.links.values().filter_map(|link| link.exclusion.as_ref());
+        let exclusions = || self.links.values().filter_map(|link| self.exclusion(link));
         let problem = if exclusions().any(|failure| *failure == Failure::Absent) {
             Some(ABSENT_PEERS)
         } else {
@@ -176,13 +252,43 @@ impl<T: Routed> Driver<T> {
         *self.shared.problem.lock() = problem;
     }
 
+    /// Holds the input until all peers have confirmed that they have nothing that must precede it.
+    pub(super) fn wait_for_peers(&mut self) {
+        self.shared.hold.lock().start();
+        self.poll_peers(Instant::now());
+    }
+
+    fn poll_peers(&mut self, at: Instant) {
+        self.links.values_mut().for_each(|link| link.await_confirmation(at));
+    }
+
+    /// Processes the held input that is due. Returns the deadline of a wait that continues.
+    fn release_hold(&mut self) -> Option<Instant> {
+        let deadline = self.shared.hold.lock().deadline()?;
+        let is_confirmed = self.links.values().all(|link| link.confirm_at.is_none());
+        let is_over = is_confirmed || Instant::now() >= deadline;
+
+        let _ring = is_over.then(|| self.shared.ring_lock.write());
+        if is_over {
+            self.shared.hold.lock().end();
+            self.links.values_mut().for_each(|link| link.confirm_at = None);
+
+            if std::mem::take(&mut self.awaits_state) && !is_confirmed {
+                self.shared.with_instance(|instance| instance.transform.expect_missing_state());
+            }
+        }
+
+        let due = self.shared.hold.lock().take_due();
+        self.shared.with_instance(|instance| instance.process(due.into_iter().map(Record::Input).collect()));
+        (!is_over).then_some(deadline)
+    }
+
     /// Sends the state that this node holds for other owners to them.
     fn move_state_if_due(&mut self) {
         let now = Instant::now();
 
         if self.move_at.is_some_and(|at| at <= now) {
-            let is_stopping = matches!(self.mode, Mode::Stopping(_));
-            let may_move = is_stopping || self.shared.outbox.lock().admits_state();
+            let may_move = self.mode.stop_at.is_some() || self.shared.outbox.lock().admits_state();
 
             self.move_at = (!may_move).then_some(now + MOVE_DELAY);
             if may_move {
@@ -212,185 +318,146 @@ impl<T: Routed> Driver<T> {
         });
     }
 
-    /// Gives the records of the peers that have left the ring to their new owners.
+    /// Gives the records of the peers that have left the ring to their new owners. A request runs to its end
+    /// first, because cancelling it could double its data.
     fn reroute(&self) {
-        let records = self.shared.outbox.lock().take_except(self.shared.routes.load().nodes());
+        let is_kept =
+            |peer: &str| self.links.get(peer).is_some_and(|link| link.is_in_ring() || link.is_pending());
+        let records = self.shared.outbox.lock().take_except(is_kept);
 
         if !records.is_empty() {
-            let local = self.shared.dispatch(records);
-            self.shared.with_instance(|instance| instance.process(local));
+            self.redistribute(records);
         }
+    }
+
+    /// Dispatches records that were meant for another owner.
+    fn redistribute(&self, records: Vec<Record<T::Moved>>) {
+        let local = self.shared.dispatch(records);
+        self.shared.outbox.lock().mark_late();
+        self.shared.with_instance(|instance| self.shared.process(local, &instance.transform, &instance.next));
     }
 
     /// Starts the requests that are due, and returns when the next one is.
     fn send_due(&mut self) -> Option<Instant> {
+        let terms = self.mode.terms?;
         let now = Instant::now();
         let mut due = Vec::new();
         let mut next_at: Option<Instant> = None;
 
-        let mut outbox = self.shared.outbox.lock();
-        for (peer, link) in &mut self.links {
-            match link.next_request_at(outbox.fill(peer)) {
-                Some(at) if at <= now => {
-                    self.last_request.0 += 1;
-                    link.pending = Some(self.last_request);
-
-                    let message = if link.is_in_ring() {
-                        Message { has_bypassed: false, records: outbox.take_message(peer) }
-                    } else {
-                        Message { has_bypassed: self.shared.has_input.load(Relaxed), records: Vec::new() }
-                    };
-                    due.push((self.last_request, peer.clone(), message));
-                }
+        let outbox = self.shared.outbox.lock();
+        for (peer, link) in &self.links {
+            match link.next_request_at(outbox.has_records(peer)) {
+                Some(at) if at <= now => due.push(peer.clone()),
                 Some(at) => next_at = Some(next_at.map_or(at, |other| other.min(at))),
                 None => {}
             }
         }
         drop(outbox);
 
-        for (id, peer, message) in due {
-            self.send(id, peer, message);
+        for peer in due {
+            self.send(peer, terms, now);
         }
         next_at
     }
 
-    fn send(&mut self, id: RequestId, peer: Name, message: Message<T::Moved>) {
-        let response = message.encode().map(|body| self.shared.cluster.calls().ask(&self.call, &peer, &body));
+    fn send(&mut self, peer: Name, terms: Terms, now: Instant) {
+        let Some(link) = self.links.get_mut(&peer) else { return };
+        let is_probe = !link.is_in_ring();
+        link.start_request(now);
 
-        self.in_flight.insert(id, InFlight { peer, records: message.records, sent_at: Instant::now() });
+        let mut outbox = self.shared.outbox.lock();
+        let is_late = T::IS_ORDERED && outbox.is_late(&peer);
+        let (number, mut records) = if is_probe { None } else { outbox.message(&peer) }.unwrap_or_default();
+
+        let header = if link.needs_version_1 {
+            records.retain(|record| !matches!(record, Record::State(state) if !state.is_in_version_1()));
+            Header::Version1 { has_bypassed: is_probe && self.shared.has_input.load(Relaxed) }
+        } else {
+            Header::Version2(Envelope {
+                sender: self.shared.cluster.node_name(),
+                terms,
+                id: MessageId { run: self.run, number },
+                ring: self.ring_hash,
+                is_probe,
+                is_late,
+                is_leaving: !self.is_owner,
+            })
+        };
+        let records = message::write_records(records);
+        drop(outbox);
+
+        let body = message::compress(&records, header.encode());
+        let response = body.map(|body| self.shared.cluster.calls().ask(&self.call, &peer, &body));
         self.responses.push(Box::pin(async move {
             match response {
-                Ok(response) => (id, Failure::check(response.await)),
-                Err(error) => (id, Err(Failure::Transport(error.to_string()))),
+                Ok(response) => (peer, Failure::check(response.await)),
+                Err(error) => (peer, Err(Failure::Transport(error.to_string()))),
             }
         }));
     }
 
-    /// Handles the result of a request. Its peer may have left the ring meanwhile: cancelling the request
-    /// then would have doubled its data.
-    fn complete(&mut self, id: RequestId, result: &Result<(), Failure>) {
-        let Some(InFlight { peer, records, sent_at }) = self.in_flight.remove(&id) else { return };
+    /// Handles the result of a request. Its peer may have left the ring meanwhile.
+    fn complete(&mut self, peer: &Name, result: &Result<Progress, Failure>) {
+        self.resolve(peer, result);
 
-        if !records.is_empty() {
-            self.resolve(&peer, records, result);
-        }
+        let is_explicit = self.is_explicit();
+        let blocked_for = self.shared.outbox.lock().full_for();
+        let has_capacity = result.is_ok() || self.shared.with_instance(Instance::has_capacity) == Some(true);
 
-        let Some(link) = self.links.get_mut(&peer).filter(|link| link.pending == Some(id)) else { return };
-        let was_in_ring = link.is_in_ring();
-        let was_excluded = link.exclusion.is_some();
-        link.complete(result, sent_at, Instant::now());
+        let Some(link) = self.links.get_mut(peer) else { return };
+        let (was_in_ring, was_excluded) = (link.is_in_ring(), link.exclusion.is_some());
+        let was_awaited = link.confirm_at.is_some();
+        link.complete(result, is_explicit, Pressure { blocked_for, has_capacity });
 
-        if let Some(failure) = link.exclusion.as_ref().filter(|_| !was_excluded) {
+        let link = &self.links[peer];
+        if let Some(failure) = self.exclusion(link).filter(|_| !was_excluded) {
             let component_id = &*self.shared.component_id;
             tracing::warn!(component_id, %peer, reason = failure.reason(), "a node is left out of the ring");
         }
-        if !(was_in_ring && link.is_in_ring()) {
+        let has_stayed = was_in_ring && link.is_in_ring();
+
+        // The peer's data may pass through a node that has already confirmed.
+        if was_awaited && matches!(result, Ok(Progress::Unsettled) | Err(Failure::Leaving)) {
+            self.poll_peers(Instant::now() + POLL_INTERVAL);
+        }
+        if !has_stayed {
             self.update_ring();
-            self.report_exclusions();
         }
     }
 
-    /// Releases the records of a request, or queues them again.
-    fn resolve(&self, peer: &Name, records: Vec<Record<T::Moved>>, result: &Result<(), Failure>) {
+    /// Releases the records of a request, unless they must be sent again.
+    fn resolve(&self, peer: &Name, result: &Result<Progress, Failure>) {
         let Shared { metrics, outbox, component_id, .. } = &*self.shared;
-        let items: usize = records.iter().map(Record::input_items).sum();
 
         match result {
-            Ok(()) => {
-                let entries = records.iter().filter(|record| matches!(record, Record::State(_))).count();
-                outbox.lock().release(&records);
-                metrics.sent.inc_by(items as u64);
-                metrics.moved.inc_by(entries as u64);
+            Ok(_) => {
+                let records = outbox.lock().take_message(peer);
+                for record in records {
+                    match record {
+                        Record::State(_) => metrics.moved.inc(),
+                        Record::Input(part) => {
+                            metrics.sent.inc_by(part.items as u64);
+                            part.receipt.acknowledge();
+                        }
+                    }
+                }
             }
             // No other node could read these records either.
             Err(Failure::Unreadable) => {
-                outbox.lock().release(&records);
-                metrics.unrouted.inc_by(items as u64);
+                let records = outbox.lock().take_message(peer);
+                metrics.unrouted.inc_by(records.iter().map(Record::input_items).sum::<usize>() as u64);
                 self.shared.with_instance(|instance| instance.process(records));
             }
-            Err(failure) => {
+            Err(failure) if outbox.lock().has_records(peer) => {
                 let reason = failure.reason();
                 tracing::debug!(component_id = &**component_id, %peer, reason, "failed to forward data");
                 metrics.retries.inc();
-                outbox.lock().put_back(peer, records);
             }
+            Err(_) => {}
         }
-    }
-
-    fn respond(&self, Incoming { body, reply }: Incoming) {
-        // After a timeout, the peer sends the data again.
-        if reply.is_closed() {
-            return;
-        }
-
-        let is_enabled = *self.shared.mode.lock() == Mode::Enabled;
-        let response = if is_enabled { self.accept(&body) } else { None };
-        drop(reply.send(response.ok_or(NotClustered)));
-    }
-
-    /// Processes a message, even if other nodes own its records. Returns `None` if the component has stopped.
-    fn accept(&self, body: &[u8]) -> Option<Response> {
-        self.shared.with_instance(|instance| {
-            if !instance.has_capacity() {
-                return Response::Full;
-            }
-
-            let message = match Message::decode(T::ROUTE_BY.kind(), body) {
-                Ok(message) => message,
-                Err(MessageError::OutOfMemory) => return Response::Full,
-                Err(MessageError::Malformed(error)) => {
-                    let component_id = &*self.shared.component_id;
-                    tracing::debug!(component_id, error, "received a malformed message from a peer");
-                    return Response::Malformed;
-                }
-            };
-
-            if message.has_bypassed {
-                instance.transform.discard_outdated();
-            }
-            if self.has_foreign_records(&message.records) {
-                self.shared.has_foreign_state.store(true, Relaxed);
-            }
-
-            let items: usize = message.records.iter().map(Record::input_items).sum();
-            self.shared.metrics.received.inc_by(items as u64);
-            instance.process(message.records);
-            Response::Accepted
-        })
-    }
-
-    fn has_foreign_records(&self, records: &[Record<T::Moved>]) -> bool {
-        let routes = self.shared.routes.load();
-
-        records.iter().any(|record| match record {
-            Record::State(state) => routes.foreign_owner(state.key()).is_some(),
-            Record::Input(part) => routes
-                .has_foreign_items(T::ROUTE_BY, &Telemetry::from_part(T::ROUTE_BY.kind(), part.content())),
-        })
     }
 }
 
 fn is_eligible(peer: &Peer) -> bool {
     peer.ready && peer.state == State::Participant
-}
-
-/// Registers a handler that only passes messages on, because it runs on the thread that sends heartbeats.
-fn listen(cluster: &Cluster, call: &Forward) -> mpsc::Receiver<Incoming> {
-    let (sender, incoming) = mpsc::channel(MAX_INCOMING);
-
-    cluster.calls().serve(call, move |body| {
-        let (reply, response) = oneshot::channel();
-        let is_full =
-            matches!(sender.try_send(Incoming { body, reply }), Err(mpsc::error::TrySendError::Full(_)));
-
-        async move {
-            match response.await {
-                Ok(Ok(response)) => Ok(response),
-                Err(_) if is_full => Ok(Response::Full),
-                // The driver has ended if it dropped the message.
-                Ok(Err(NotClustered)) | Err(_) => Err(Rejection::not_clustered()),
-            }
-        }
-    });
-    incoming
 }

@@ -8,38 +8,39 @@ use arc_swap::ArcSwap;
 use cluster::Cluster;
 use component::{BuildError, Fanout, Setup, StateLimit};
 use model::flow::{Capacity, Downstream as _};
-use otlp::{Otlp, Telemetry};
-use parking_lot::Mutex;
+use otlp::{Origin, Otlp, Part, Telemetry};
+use parking_lot::{Mutex, RwLock};
 use prometheus::{IntCounter, IntGauge};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use super::Routed;
 use super::disclosure::Disclosure;
 use super::driver::Driver;
+use super::header::Terms;
+use super::hold::Hold;
 use super::message::{self, MovedState as _, Record};
 use super::outbox::Outbox;
 use super::routes::Routes;
-use super::{RouteBy, Routed};
 
-/// Queued input may use the memory limit divided by this. With 1 GiB and 10 MB/s of spans, that lasts until
-/// a silent peer has left the ring.
+/// Queued input may use the memory limit divided by this. With 1 GiB, that covers a pause of 30 s in an owner
+/// that gets 2 MB/s from this node.
 const QUEUE_DIVISOR: usize = 16;
 /// How long a stopping component sends data. The exporters downstream need the rest of the grace period.
 const MAX_HANDOVER: Duration = Duration::from_secs(10);
 
 const NEEDS_ENCRYPTION: &str = "no data is forwarded to other nodes, because an exporter behind this component \
     forwards request headers other than X-Scope-OrgID, which may be credentials; restart the nodes with cluster \
-    TLS, or without those headers";
+    TLS or without those headers, or set `enabled = false` in `clustering`";
 
-/// Whether the component takes part in the ring.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mode {
-    Enabled,
-    /// A reload has removed the block.
-    Disabled,
-    /// The component sends all that it holds, until this deadline.
-    Stopping(Instant),
+/// Whether the component takes part in a ring.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Mode {
+    /// `None` after a reload has disabled forwarding.
+    pub terms: Option<Terms>,
+    /// The deadline of a stopping component for sending all that it holds.
+    pub stop_at: Option<Instant>,
 }
 
 /// The transform with the current arguments, and its outputs.
@@ -56,7 +57,7 @@ impl<T: Routed> Instance<T> {
             Capacity::Available => true,
             // An outage fills the queues of all nodes, whose receivers may still accept spans for other
             // components. Those spans only join this one's state, and a rejection would split their traces.
-            Capacity::Full => matches!(T::ROUTE_BY, RouteBy::Trace(_)),
+            Capacity::Full => !T::IS_ORDERED,
             Capacity::Blocked | Capacity::NotRunning => false,
         };
 
@@ -65,16 +66,26 @@ impl<T: Routed> Instance<T> {
             && memory::budget().admits_input()
     }
 
-    /// Processes records on this node. State goes first, so that late input finds the decision for it.
+    /// Processes records on this node at once.
     pub fn process(&self, records: Vec<Record<T::Moved>>) {
         let (input, moved) = separate::<T>(records);
+        process(input, moved, &*self.transform, &self.next);
+    }
+}
 
-        if !moved.is_empty() {
-            self.transform.adopt(moved, &self.next);
-        }
-        if !input.parts().is_empty() {
-            self.transform.apply(input, &self.next);
-        }
+/// Returns whether a request stays on this node. The cluster already assigns each shared target to one node,
+/// and moves its state with it.
+pub(super) fn is_pulled(part: &Part) -> bool {
+    part.origin.as_deref().is_some_and(Origin::is_pulled)
+}
+
+/// State goes first, so that late input finds the decision for it.
+fn process<T: Routed>(input: Telemetry, moved: Vec<T::Moved>, transform: &T, next: &Fanout<Otlp>) {
+    if !moved.is_empty() {
+        transform.adopt(moved, next);
+    }
+    if !input.parts().is_empty() {
+        transform.apply(input, next);
     }
 }
 
@@ -122,7 +133,7 @@ impl Metrics {
             )?,
             moved: metrics.counter(
                 "collector_otelcol_cluster_moved_entries_total",
-                "Total number of open traces, decisions and unpaired spans that were sent to a new owner.",
+                "Total number of open traces, decisions, unpaired spans and series that were sent to a new owner.",
             )?,
             unrouted: metrics.counter(
                 "collector_otelcol_cluster_unrouted_items_total",
@@ -143,6 +154,10 @@ pub(super) struct Shared<T: Routed> {
     pub disclosure: Disclosure,
     pub routes: ArcSwap<Routes>,
     pub outbox: Mutex<Outbox<T::Moved>>,
+    pub hold: Mutex<Hold>,
+    /// Senders of [ordered](Routed::IS_ORDERED) input lock this for reading until they have processed it, so
+    /// that its state cannot move in between.
+    pub ring_lock: RwLock<()>,
     pub mode: Mutex<Mode>,
     /// Wakes the driver after a change of the outbox or the mode.
     pub wake: Notify,
@@ -179,8 +194,10 @@ impl<T: Routed> Shared<T> {
                     Some(owner) => foreign.push((owner, Record::State(state))),
                     None => local.push(Record::State(state)),
                 },
+                Record::Input(part) if is_pulled(&part) => local.push(Record::Input(part)),
                 Record::Input(part) => {
-                    for (owner, share) in routes.split(T::ROUTE_BY, part) {
+                    for (owner, share) in routes.split(T::ROUTE_BY, part.content()) {
+                        let share = Part { receipt: part.receipt.clone(), ..share };
                         let Some(owner) = owner else {
                             local.push(Record::Input(share));
                             continue;
@@ -188,6 +205,7 @@ impl<T: Routed> Shared<T> {
                         let pieces = message::pieces(T::ROUTE_BY.kind(), self.disclosure.restrict(share));
                         foreign.extend(pieces.into_iter().map(|piece| (owner, Record::Input(piece))));
                     }
+                    part.receipt.acknowledge();
                 }
             }
         }
@@ -195,13 +213,13 @@ impl<T: Routed> Shared<T> {
         let mut outbox = self.outbox.lock();
         let mut needs_wake = false;
         for (owner, record) in foreign {
-            let fill = outbox.fill(owner);
+            // Otherwise, the driver already waits for a response or for its next attempt.
+            needs_wake |= !outbox.has_records(owner);
             if let Some(record) = outbox.push(owner, record) {
                 // State that is too large to move must not cause one search after another.
                 needs_wake |= self.count_unrouted(&record);
                 local.push(record);
             }
-            needs_wake |= outbox.fill(owner) != fill;
         }
         drop(outbox);
 
@@ -209,6 +227,20 @@ impl<T: Routed> Shared<T> {
             self.wake.notify_one();
         }
         local
+    }
+
+    /// Processes the records that this node owns, except for the input that must wait for its peers.
+    pub fn process(&self, records: Vec<Record<T::Moved>>, transform: &T, next: &Fanout<Otlp>) {
+        let (mut input, moved) = separate::<T>(records);
+
+        if T::IS_ORDERED {
+            let mut hold = self.hold.lock();
+            if hold.is_waiting() {
+                input = hold.keep_pushed(input, next.is_durable(T::OUTPUT));
+                self.wake.notify_one();
+            }
+        }
+        process(input, moved, transform, next);
     }
 
     /// Counts a record that stays here although it has another owner. Returns whether it is input, whose
@@ -232,14 +264,17 @@ pub(super) struct Forwarder<T: Routed> {
 impl<T: Routed> Forwarder<T> {
     /// Creates a forwarder that has no effect before [`Forwarder::activate`].
     pub fn new(cluster: Cluster, setup: &Setup) -> Result<Self, BuildError> {
+        let limit = StateLimit::new(setup, "forwarding", QUEUE_DIVISOR)?;
         let shared = Shared {
             routes: ArcSwap::from_pointee(Routes::new(Vec::new(), cluster.node_name())),
             disclosure: Disclosure::new(cluster.is_encrypted()),
             cluster,
             component_id: setup.id().into(),
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
-            outbox: Mutex::new(Outbox::new(&StateLimit::new(setup, "forwarding", QUEUE_DIVISOR)?)),
-            mode: Mutex::new(Mode::Disabled),
+            outbox: Mutex::new(Outbox::new(&limit)),
+            hold: Mutex::new(Hold::new(&limit)),
+            ring_lock: RwLock::default(),
+            mode: Mutex::default(),
             wake: Notify::new(),
             has_input: AtomicBool::new(false),
             has_foreign_state: AtomicBool::new(false),
@@ -251,9 +286,10 @@ impl<T: Routed> Forwarder<T> {
     }
 
     /// Directs the data from peers to `instance`.
-    pub fn activate(&self, instance: Instance<T>, mode: Mode) {
+    pub fn activate(&self, instance: Instance<T>, terms: Option<Terms>) {
         *self.shared.instance.lock() = Some(instance);
-        self.set_mode(mode);
+        self.shared.mode.lock().terms = terms;
+        self.shared.wake.notify_one();
 
         let mut driver = self.driver.lock();
         if driver.is_empty() {
@@ -261,13 +297,36 @@ impl<T: Routed> Forwarder<T> {
         }
     }
 
-    /// Queues the items that other nodes own, and returns the rest.
-    pub fn forward(&self, telemetry: Telemetry, next: &Fanout<Otlp>) -> Telemetry {
-        self.shared.has_input.store(true, Relaxed);
-        self.shared.disclosure.refresh(T::OUTPUT, next);
+    /// Queues the items that other nodes own, and processes the rest.
+    pub fn apply(&self, telemetry: Telemetry, transform: &T, next: &Fanout<Otlp>) {
+        let shared = &*self.shared;
+        shared.has_input.store(true, Relaxed);
+        shared.disclosure.refresh(T::OUTPUT, next);
+        if telemetry.parts().iter().all(is_pulled) {
+            return transform.apply(telemetry, next);
+        }
 
-        let local = self.shared.dispatch(telemetry.into_parts().into_iter().map(Record::Input));
-        separate::<T>(local).0
+        let _ring = T::IS_ORDERED.then(|| shared.ring_lock.read());
+        if !shared.routes.load().has_peers() && !shared.hold.lock().is_waiting() {
+            return transform.apply(telemetry, next);
+        }
+
+        if T::IS_ORDERED {
+            let is_durable = next.is_durable(T::OUTPUT);
+            shared.outbox.lock().set_durable(is_durable);
+        }
+        let local = shared.dispatch(telemetry.into_parts().into_iter().map(Record::Input));
+        shared.process(local, transform, next);
+    }
+
+    /// Returns whether input may go to another node.
+    pub fn has_peers(&self) -> bool {
+        self.shared.routes.load().has_peers() && !self.shared.disclosure.forbids_forwarding()
+    }
+
+    /// Returns whether the component must skip a tick, because its peers may still have data for it.
+    pub fn defers_tick(&self) -> bool {
+        self.shared.hold.lock().defers_tick()
     }
 
     /// Returns whether senders must wait for the peers.
@@ -287,7 +346,8 @@ impl<T: Routed> Forwarder<T> {
         let now = Instant::now();
         let time_left = self.shared.cluster.exit_deadline().map(|exit| exit.saturating_duration_since(now));
         let timeout = time_left.map_or(MAX_HANDOVER, |time_left| MAX_HANDOVER.min(time_left / 2));
-        self.set_mode(Mode::Stopping(now + timeout));
+        self.shared.mode.lock().stop_at = Some(now + timeout);
+        self.shared.wake.notify_one();
 
         let mut driver = std::mem::take(&mut *self.driver.lock());
         // The supervisor has already reported a panic.
@@ -309,7 +369,8 @@ impl<T: Routed> Forwarder<T> {
 
         let instance = self.shared.instance.lock().take();
         if let Some(instance) = instance {
-            instance.process(unsent);
+            let held = self.shared.hold.lock().take_all();
+            instance.process(unsent.into_iter().chain(held.into_iter().map(Record::Input)).collect());
         }
     }
 
@@ -317,10 +378,5 @@ impl<T: Routed> Forwarder<T> {
     #[cfg(test)]
     pub fn set_limit(&self, limit: &StateLimit) {
         *self.shared.outbox.lock() = Outbox::new(limit);
-    }
-
-    fn set_mode(&self, mode: Mode) {
-        *self.shared.mode.lock() = mode;
-        self.shared.wake.notify_one();
     }
 }

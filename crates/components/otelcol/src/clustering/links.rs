@@ -5,31 +5,39 @@ use std::time::{Duration, SystemTime};
 use cluster::{PeerError, RejectionKind};
 use tokio::time::Instant;
 
+use super::header::MessageId;
 use super::message::Response;
-use super::outbox::Fill;
 
-/// The interval between messages that are not full. Many small requests of clients then share one message.
-const SEND_INTERVAL: Duration = Duration::from_millis(100);
 /// The backoff after a failed request. A peer gets only one request at a time, so it need not grow.
 const RETRY_BACKOFF: Duration = Duration::from_millis(250);
-/// The interval at which a peer without the component is probed. Its configuration hash would not reveal
-/// that a module has been loaded.
-const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// A peer that accepts nothing for this long leaves the ring, so that it cannot block all senders for good.
-/// This also ends the wait of nodes that are full of each other's data.
-const MAX_FAILURE: Duration = Duration::from_secs(10);
+/// The range of the backoff for a peer that does not share the component. It can be long, because a peer that
+/// starts to share it sends a probe of its own.
+const MIN_ABSENT_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_ABSENT_BACKOFF: Duration = Duration::from_secs(300);
+/// A peer that accepts nothing for this long leaves the ring. Until then, it may only be paused, and still
+/// have the state of its keys.
+const MAX_FAILURE: Duration = Duration::from_secs(45);
+/// Such a peer leaves earlier if it has blocked all senders for this long. This also ends the wait of nodes
+/// that are full of each other's data.
+const MAX_BLOCKING: Duration = Duration::from_secs(10);
 /// A peer that is outside the ring for less than this is probably starting or being reloaded.
 const REPORT_DELAY: Duration = Duration::from_secs(10);
 
-/// Identifies a request of this node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct RequestId(pub u64);
+/// The response of a peer that has accepted a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Progress {
+    /// It has the same ring, and nothing that must precede this node's input.
+    Settled,
+    Unsettled,
+}
 
 /// Why a peer did not accept a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Failure {
-    /// The peer does not run the component with clustering.
+    /// The peer does not share the component with this node.
     Absent,
+    /// The peer is sending its state to others.
+    Leaving,
     /// The peer has no capacity.
     Full,
     /// The peer cannot read the message.
@@ -40,14 +48,16 @@ pub(super) enum Failure {
 
 impl Failure {
     /// Interprets the result of a request.
-    pub fn check(result: Result<Response, PeerError>) -> Result<(), Self> {
+    pub fn check(result: Result<Response, PeerError>) -> Result<Progress, Self> {
         let response = result.map_err(|error| match error.rejection_kind() {
             Some(RejectionKind::NoHandler | RejectionKind::NotClustered) => Self::Absent,
             _ => Self::Transport(error.to_string()),
         })?;
 
         match response {
-            Response::Accepted => Ok(()),
+            Response::Accepted => Ok(Progress::Settled),
+            Response::Unsettled => Ok(Progress::Unsettled),
+            Response::Leaving => Err(Self::Leaving),
             Response::Full => Err(Self::Full),
             Response::Malformed => Err(Self::Unreadable),
         }
@@ -56,6 +66,7 @@ impl Failure {
     pub fn reason(&self) -> &str {
         match self {
             Self::Absent => "it does not run this component with clustering enabled",
+            Self::Leaving => "it is stopping this component",
             Self::Full => "it is short of memory, or the queues behind the component are full",
             Self::Unreadable => "it cannot read the messages of this release",
             Self::Transport(error) => error,
@@ -63,34 +74,81 @@ impl Failure {
     }
 }
 
-/// This node's relation to a peer that is a ready participant.
+/// What the membership reports about a peer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Presence {
+    /// It is a ready participant.
+    Eligible,
+    /// It may own nothing, but can still have state to send.
+    Ineligible,
+    /// It has stopped sending heartbeats, and may be paused.
+    Silent,
+    /// The link only waits for its last response.
+    Gone,
+}
+
+/// The condition of this node, which determines how long it waits for a peer that accepts nothing.
+#[derive(Clone, Copy)]
+pub(super) struct Pressure {
+    /// How long the outbox has been full.
+    pub blocked_for: Duration,
+    /// Whether this node could process the peer's data. In an outage of the backend, no node can.
+    pub has_capacity: bool,
+}
+
+/// A request that waits for its response.
+#[derive(Clone, Copy)]
+struct Pending {
+    sent_at: Instant,
+    is_probe: bool,
+    /// Whether a rejection may no longer be true when it arrives.
+    is_outdated: bool,
+}
+
+/// This node's relation to another member.
 pub(super) struct Link {
     /// Distinguishes the processes that have had the peer's name.
-    pub started: SystemTime,
-    /// The request in flight.
-    pub pending: Option<RequestId>,
+    started: SystemTime,
     /// Why the peer is outside the ring, once that has lasted for [`REPORT_DELAY`].
     pub exclusion: Option<Failure>,
+    /// Whether the peer reads only version 1 of the request.
+    pub needs_version_1: bool,
+    /// Set until the peer has responded with [`Progress::Settled`] to a request that is not older than this.
+    pub confirm_at: Option<Instant>,
+    /// The last message with records that this node has accepted from the peer.
+    pub last_accepted: MessageId,
+    /// The hash of the ring in the peer's last request.
+    pub last_ring: u64,
+    presence: Presence,
     is_in_ring: bool,
+    /// Whether the peer has left the ring without sending its state, since the driver last checked.
+    has_withheld_state: bool,
+    pending: Option<Pending>,
     /// The start of the first of the failed requests since the last success.
     failing_since: Option<Instant>,
+    /// Set while the peer does not share the component.
+    absent_backoff: Option<Duration>,
     /// The earliest time for any request.
     retry_at: Instant,
-    /// The earliest time for a message that is not full.
-    send_at: Instant,
 }
 
 impl Link {
     /// Creates the link to a peer that enters the ring once it accepts a probe.
-    pub fn new(started: SystemTime, now: Instant) -> Self {
+    pub fn new(started: SystemTime) -> Self {
         Self {
             started,
-            pending: None,
             exclusion: None,
+            needs_version_1: false,
+            confirm_at: None,
+            last_accepted: MessageId::default(),
+            last_ring: 0,
+            presence: Presence::Ineligible,
             is_in_ring: false,
+            has_withheld_state: false,
+            pending: None,
             failing_since: None,
-            retry_at: now,
-            send_at: now,
+            absent_backoff: None,
+            retry_at: Instant::now(),
         }
     }
 
@@ -98,43 +156,152 @@ impl Link {
         self.is_in_ring
     }
 
-    /// Returns when the next request is due, if there is anything to send.
-    pub fn next_request_at(&self, fill: Fill) -> Option<Instant> {
-        match fill {
-            _ if self.pending.is_some() => None,
-            _ if !self.is_in_ring => Some(self.retry_at),
-            Fill::Empty => None,
-            Fill::Partial => Some(self.retry_at.max(self.send_at)),
-            Fill::Full => Some(self.retry_at),
+    pub fn is_pending(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    pub fn is_obsolete(&self) -> bool {
+        self.presence == Presence::Gone && !self.is_pending()
+    }
+
+    /// Returns whether the peer has left the ring without sending its state, and forgets that.
+    pub fn take_withheld_state(&mut self) -> bool {
+        std::mem::take(&mut self.has_withheld_state)
+    }
+
+    /// Records that the peer is a member.
+    pub fn follow(&mut self, started: SystemTime, is_eligible: bool) {
+        if started != self.started {
+            *self = Self { pending: self.pending, has_withheld_state: self.is_in_ring, ..Self::new(started) };
+            self.reconsider();
+        }
+
+        let presence = if is_eligible { Presence::Eligible } else { Presence::Ineligible };
+        if std::mem::replace(&mut self.presence, presence) != presence {
+            self.is_in_ring &= is_eligible;
+            self.exclusion = None;
+            self.reconsider();
         }
     }
 
-    /// Records the result of the pending request.
-    pub fn complete(&mut self, result: &Result<(), Failure>, sent_at: Instant, now: Instant) {
-        self.pending = None;
+    /// Keeps the keys of a peer that is no longer a member, because it may return with their state.
+    pub fn keep_silent(&mut self) {
+        self.presence = Presence::Silent;
+    }
 
-        let failure = match result {
-            // The fault is in one message, since the peer has accepted a probe.
-            Err(Failure::Unreadable) if self.is_in_ring => return,
-            Err(failure) => failure,
-            Ok(()) => {
-                if self.is_in_ring {
-                    self.send_at = sent_at + SEND_INTERVAL;
-                }
-                self.is_in_ring = true;
-                self.failing_since = None;
-                self.exclusion = None;
-                return;
-            }
+    /// Ends the link. `has_left` specifies whether the peer had the opportunity to send its state.
+    pub fn end(&mut self, has_left: bool) {
+        self.has_withheld_state |= !has_left && (self.is_in_ring || self.confirm_at.is_some());
+        self.presence = Presence::Gone;
+        self.is_in_ring = false;
+        self.confirm_at = None;
+        self.exclusion = None;
+    }
+
+    /// Removes a peer that has begun to send its state from the ring.
+    pub fn record_leaving(&mut self) {
+        self.is_in_ring = false;
+    }
+
+    /// Removes a peer that no longer shares the component from the ring.
+    pub fn record_absent(&mut self) {
+        self.has_withheld_state |= std::mem::take(&mut self.is_in_ring);
+        self.confirm_at = None;
+    }
+
+    /// Probes the peer again without delay if it did not share the component.
+    pub fn reconsider(&mut self) {
+        if self.absent_backoff.take().is_some() {
+            self.retry_at = Instant::now();
+        }
+        if let Some(pending) = &mut self.pending {
+            pending.is_outdated = true;
+        }
+    }
+
+    /// Requires a confirmation at this time, unless the peer can have nothing for this node or cannot report it.
+    pub fn await_confirmation(&mut self, at: Instant) {
+        let is_outside = self.absent_backoff.is_some() || self.exclusion.is_some();
+        if !is_outside && !self.needs_version_1 && self.presence != Presence::Gone {
+            self.confirm_at = Some(at);
+        }
+    }
+
+    /// Returns when the next request is due, if there is anything to send.
+    pub fn next_request_at(&self, has_records: bool) -> Option<Instant> {
+        let is_needed = match self.presence {
+            _ if self.is_pending() => return None,
+            Presence::Eligible => has_records || !self.is_in_ring,
+            // Its failures determine when it leaves the ring.
+            Presence::Silent => true,
+            Presence::Ineligible | Presence::Gone => false,
         };
 
-        let is_absent = *failure == Failure::Absent;
-        let failing_for = now - *self.failing_since.get_or_insert(sent_at);
-        self.is_in_ring &= !is_absent && failing_for < MAX_FAILURE;
-        self.retry_at = now + if is_absent { PROBE_INTERVAL } else { RETRY_BACKOFF };
+        if is_needed { Some(self.retry_at) } else { self.confirm_at.map(|at| at.max(self.retry_at)) }
+    }
 
-        if !self.is_in_ring && failing_for >= REPORT_DELAY {
-            self.exclusion = Some(failure.clone());
+    /// Records that a request is sent.
+    pub fn start_request(&mut self, now: Instant) {
+        self.pending = Some(Pending { sent_at: now, is_probe: !self.is_in_ring, is_outdated: false });
+    }
+
+    /// Records the result of the pending request. `is_explicit` specifies whether this node may share the
+    /// component with nodes of release 1.3.0.
+    pub fn complete(&mut self, result: &Result<Progress, Failure>, is_explicit: bool, pressure: Pressure) {
+        let Some(request) = self.pending.take().filter(|_| self.presence != Presence::Gone) else { return };
+
+        match result {
+            Ok(progress) => {
+                self.is_in_ring |= request.is_probe && self.presence == Presence::Eligible;
+                self.confirm_at.take_if(|at| *progress == Progress::Settled && *at <= request.sent_at);
+                self.failing_since = None;
+                self.absent_backoff = None;
+                self.exclusion = None;
+            }
+            // The fault is in one message, since the peer has accepted a probe.
+            Err(Failure::Unreadable) if !request.is_probe => {
+                self.confirm_at = None;
+                self.retry_at = Instant::now() + RETRY_BACKOFF;
+            }
+            Err(Failure::Unreadable) if is_explicit && !self.needs_version_1 => {
+                self.needs_version_1 = true;
+                self.confirm_at = None;
+            }
+            Err(Failure::Unreadable) if !is_explicit => self.fail(request, &Failure::Absent, pressure),
+            Err(failure) => self.fail(request, failure, pressure),
+        }
+    }
+
+    fn fail(&mut self, request: Pending, failure: &Failure, pressure: Pressure) {
+        let now = Instant::now();
+        let failing_for = now - *self.failing_since.get_or_insert(request.sent_at);
+        self.retry_at = now + RETRY_BACKOFF;
+
+        match failure {
+            Failure::Leaving => self.record_leaving(),
+            Failure::Absent | Failure::Unreadable => {
+                self.record_absent();
+                if !request.is_outdated {
+                    let doubled = self.absent_backoff.map_or(MIN_ABSENT_BACKOFF, |backoff| 2 * backoff);
+                    self.retry_at = now + *self.absent_backoff.insert(doubled.min(MAX_ABSENT_BACKOFF));
+                }
+            }
+            Failure::Full if request.is_probe => self.confirm_at = None,
+            Failure::Full | Failure::Transport(_) => {
+                let is_blocking = failing_for.min(pressure.blocked_for) >= MAX_BLOCKING;
+                if is_blocking || (failing_for >= MAX_FAILURE && pressure.has_capacity) {
+                    self.record_absent();
+                }
+            }
+        }
+
+        match self.presence {
+            _ if self.is_in_ring => {}
+            Presence::Silent => self.end(false),
+            Presence::Eligible if failing_for >= REPORT_DELAY && *failure != Failure::Leaving => {
+                self.exclusion = Some(failure.clone());
+            }
+            _ => {}
         }
     }
 }

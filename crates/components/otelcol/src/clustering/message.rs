@@ -22,7 +22,6 @@ pub(super) const MAX_RECORD_BYTES: usize = 24 << 20;
 const RECORD_OVERHEAD: usize = 128;
 const MAX_RECORDS: usize = MESSAGE_BYTES / RECORD_OVERHEAD;
 
-const VERSION: u8 = 1;
 const INPUT_TAG: u8 = 0;
 const STATE_TAG: u8 = 1;
 
@@ -48,6 +47,12 @@ pub(crate) trait MovedState: Sized + Send + 'static {
 
     /// Returns an upper bound for the encoded size of the fields that have a variable length.
     fn size(&self) -> usize;
+
+    /// Returns whether version 1 of the request has this kind of state. Otherwise, the state ends when it
+    /// moves to a node of release 1.3.0.
+    fn is_in_version_1(&self) -> bool {
+        true
+    }
 
     /// Appends the encoded state.
     fn write(&self, out: &mut Vec<u8>);
@@ -99,8 +104,8 @@ impl<S: MovedState> Record<S> {
     }
 }
 
-/// Sends an encoded [`Message`]. The driver decodes it only if the component has capacity, and a failure to
-/// do so is a [`Response`].
+/// Sends a [header](super::header::Header) and compressed records. The driver decodes them only if the
+/// component has capacity, and a failure to do so is a [`Response`].
 pub(super) struct Forward {
     pub component: String,
 }
@@ -115,40 +120,25 @@ impl PeerCall for Forward {
     }
 }
 
-/// A request. Without records, it is a probe.
-pub(super) struct Message<S> {
-    /// Whether the sender has routed input while the receiver was outside its ring.
-    pub has_bypassed: bool,
-    pub records: Vec<Record<S>>,
+/// Appends the output of [`write_records`] to the header of a request.
+pub(super) fn compress(records: &[u8], mut header: Vec<u8>) -> std::io::Result<Bytes> {
+    BodyEncoding::SnappyBlock.compress(records, None, &mut header)?;
+
+    Ok(header.into())
 }
 
-impl<S: MovedState> Message<S> {
-    pub fn encode(&self) -> std::io::Result<Bytes> {
-        let mut body = vec![VERSION, u8::from(self.has_bypassed)];
-        BodyEncoding::SnappyBlock.compress(&write_records(&self.records), None, &mut body)?;
-
-        Ok(body.into())
-    }
-
-    /// Reads and validates a message whose input is of this kind.
-    pub fn decode(kind: Kind, mut body: &[u8]) -> Result<Self, MessageError> {
-        if body.take_u8()? != VERSION {
-            return Err(MessageError::Malformed("unknown version"));
-        }
-        let has_bypassed = body.take_u8()? != 0;
-
-        let records = match BodyEncoding::SnappyBlock.decompress(body, MAX_RECORD_BYTES) {
-            Ok(records) => Bytes::from(records.into_owned()),
-            Err(DecompressError::Memory(_)) => return Err(MessageError::OutOfMemory),
-            Err(_) => return Err(MessageError::Malformed("invalid or excessive compressed data")),
-        };
-
-        Ok(Self { has_bypassed, records: read_records(kind, &records)? })
+/// Reads and validates the records that follow the header of a request. Their input is of this kind.
+pub(super) fn decompress<S: MovedState>(kind: Kind, block: &[u8]) -> Result<Vec<Record<S>>, MessageError> {
+    match BodyEncoding::SnappyBlock.decompress(block, MAX_RECORD_BYTES) {
+        Ok(records) => read_records(kind, &records.into_owned().into()),
+        Err(DecompressError::Memory(_)) => Err(MessageError::OutOfMemory),
+        Err(_) => Err(MessageError::Malformed("invalid or excessive compressed data")),
     }
 }
 
-pub(super) fn write_records<S: MovedState>(records: &[Record<S>]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(records.iter().map(Record::size).sum());
+pub(super) fn write_records<'a, S: MovedState>(records: impl IntoIterator<Item = &'a Record<S>>) -> Vec<u8> {
+    let records = Vec::from_iter(records);
+    let mut out = Vec::with_capacity(records.iter().map(|record| record.size()).sum());
     varint(records.len() as u64, &mut out);
 
     for record in records {
@@ -196,6 +186,10 @@ pub(super) enum Response {
     Full = 1,
     /// Sending the message again is futile.
     Malformed = 2,
+    /// The records are accepted. The receiver has another ring, or state or late input that is still under way.
+    Unsettled = 3,
+    /// The receiver owns nothing, and is still sending what it holds.
+    Leaving = 4,
 }
 
 impl Body for Response {
@@ -206,7 +200,8 @@ impl Body for Response {
     }
 
     fn decode(body: Bytes) -> Result<Self, Malformed> {
-        let mut responses = [Self::Accepted, Self::Full, Self::Malformed].into_iter();
+        let mut responses =
+            [Self::Accepted, Self::Full, Self::Malformed, Self::Unsettled, Self::Leaving].into_iter();
         responses
             .find(|response| body[..] == [*response as u8])
             .ok_or_else(|| Malformed::new("the response is malformed"))
@@ -293,7 +288,7 @@ pub(crate) fn read_origin(input: &mut &[u8]) -> Result<Option<Arc<Origin>>, Mess
 
     let headers = read_pairs(input)?;
     let attributes = read_pairs(input)?;
-    Ok(Some(Arc::new(Origin { peer, grpc_port, headers, attributes, target: None })))
+    Ok(Some(Arc::new(Origin { peer, grpc_port, headers, attributes, ..Origin::default() })))
 }
 
 fn read_pairs(input: &mut &[u8]) -> Result<NameValuePairs, ReadError> {

@@ -1,11 +1,14 @@
-//! The `clustering` block of stateful components: each node forwards its input to the node that owns it, so
-//! that related data meets without a tier of load balancers (ADR 109).
+//! Stateful components in a cluster: each node forwards its input to the node that owns it, so that related
+//! data meets without a tier of load balancers (ADR 109).
 //!
 //! One rule replaces handovers: a node that holds state of another owner sends it there.
 
 mod disclosure;
 mod driver;
 mod forwarder;
+mod header;
+mod hold;
+mod inbound;
 mod links;
 pub(crate) mod message;
 mod outbox;
@@ -28,18 +31,20 @@ use otlp::{Kind, Otlp, Telemetry};
 use syntax::Block;
 
 use crate::Consumer;
-use forwarder::{Forwarder, Instance, Mode};
+use forwarder::{Forwarder, Instance};
+use header::Terms;
 use message::MovedState;
 pub(crate) use routes::{RouteBy, RoutingKey};
 
 /// State stays on a node after this many moves, because the nodes evidently disagree about its owner.
 pub(crate) const MAX_MOVES: u8 = 8;
 
-/// Forwards the input to the node of the cluster that owns it.
+/// Forwards the input to the node of the cluster that owns it. Without the block, the nodes do so if their
+/// pipelines have the same destinations and labels, and nothing behind the component depends on its host.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Clustering {
-    /// Whether the nodes forward related data to one owner, so that senders may use any node. Requires
-    /// `--cluster.enabled`; otherwise this node processes all of its input.
+    /// With `true`, all nodes with this setting forward related data to one owner, even if their pipelines
+    /// differ. With `false`, or outside a cluster, this node processes all of its input.
     #[syntax(required)]
     pub enabled: bool,
 }
@@ -53,6 +58,11 @@ pub(crate) trait Routed: Transform<Signal = Otlp> + Buffering<Otlp> {
         Some(kind) => kind,
         None => Self::ROUTE_BY.kind(),
     };
+    /// Whether the result for an item depends on the earlier ones with its key. The owner then waits for the
+    /// state and the older input that other nodes still have.
+    const IS_ORDERED: bool = matches!(Self::ROUTE_BY.kind(), Kind::Metrics);
+    /// Whether the component may flush for a source that stops, although other nodes still contribute.
+    const MAY_FLUSH_EARLY: bool = false;
     /// A unit of state that follows its key to a new owner.
     type Moved: MovedState;
 
@@ -65,15 +75,20 @@ pub(crate) trait Routed: Transform<Signal = Otlp> + Buffering<Otlp> {
     /// Merges state that another node has sent, or that this node was unable to send.
     fn adopt(&self, moved: Vec<Self::Moved>, next: &Fanout<Otlp>);
 
-    /// Called if other nodes may have processed input that this node regarded as its own, as during a stall.
+    /// Called if a node of release 1.3.0 may have processed input that this node regarded as its own. Later
+    /// releases send the resulting state instead.
     fn discard_outdated(&self) {}
+
+    /// Called if this node may have gained keys without their state, as after the crash of their owner.
+    fn expect_missing_state(&self) {}
 }
 
-/// Adds forwarding to a transform. Without the block or outside a cluster, it only delegates.
+/// Adds forwarding to a transform. If the node works alone, it only delegates.
 pub(crate) struct Clustered<T: Routed> {
     transform: Arc<T>,
-    is_enabled: bool,
-    /// Outlasts a reload, even one that removes the block, because it may hold data.
+    /// `None` if the node works alone.
+    terms: Option<Terms>,
+    /// Outlasts a reload, even one that disables forwarding, because it may hold data.
     forwarder: Option<Arc<Forwarder<T>>>,
     /// Whether the instance was replaced or is stopping.
     is_retired: AtomicBool,
@@ -81,7 +96,13 @@ pub(crate) struct Clustered<T: Routed> {
 
 impl<T: Routed> Clustered<T> {
     fn active_forwarder(&self) -> Option<&Forwarder<T>> {
-        self.forwarder.as_deref().filter(|_| self.is_enabled)
+        self.forwarder.as_deref().filter(|_| self.terms.is_some())
+    }
+
+    /// Returns the forwarder if other nodes may contribute to the state here.
+    fn shared_forwarder(&self) -> Option<&Forwarder<T>> {
+        let is_explicit = self.terms?.is_explicit;
+        self.forwarder.as_deref().filter(|forwarder| is_explicit || forwarder.has_peers())
     }
 }
 
@@ -105,13 +126,16 @@ impl<T: Routed> Transform for Clustered<T> {
     }
 
     fn new(arguments: &T::Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let is_requested = T::clustering(arguments).is_some_and(|clustering| clustering.enabled);
-        let cluster = setup.services().get::<Cluster>().filter(|_| is_requested);
+        let cluster = setup.services().get::<Cluster>();
+        let terms = cluster.as_ref().and_then(|cluster| {
+            Terms::new(T::clustering(arguments), setup.footprint().group(cluster.is_on_one_host()))
+        });
+        let cluster = cluster.filter(|_| terms.is_some());
         let forwarder = cluster.map(|cluster| Forwarder::new(Cluster::clone(&cluster), setup)).transpose()?;
 
         Ok(Self {
             transform: Arc::new(T::new(arguments, setup)?),
-            is_enabled: forwarder.is_some(),
+            terms,
             forwarder: forwarder.map(Arc::new),
             is_retired: AtomicBool::new(false),
         })
@@ -136,12 +160,9 @@ impl<T: Routed> Transform for Clustered<T> {
     }
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
-        let forwarder = self.active_forwarder().filter(|_| telemetry.kind() == T::ROUTE_BY.kind());
-        let Some(forwarder) = forwarder else { return self.transform.apply(telemetry, next) };
-
-        let local = forwarder.forward(telemetry, next);
-        if !local.parts().is_empty() {
-            self.transform.apply(local, next);
+        match self.active_forwarder().filter(|_| telemetry.kind() == T::ROUTE_BY.kind()) {
+            Some(forwarder) => forwarder.apply(telemetry, &self.transform, next),
+            None => self.transform.apply(telemetry, next),
         }
     }
 
@@ -160,9 +181,13 @@ impl<T: Routed> Transform for Clustered<T> {
 impl<T: Routed> PeerInput<Otlp> for Clustered<T> {
     fn activate(&self, next: &Fanout<Otlp>) {
         if let Some(forwarder) = &self.forwarder {
-            let mode = if self.is_enabled { Mode::Enabled } else { Mode::Disabled };
-            forwarder.activate(Instance { transform: self.transform.clone(), next: next.clone() }, mode);
+            forwarder
+                .activate(Instance { transform: self.transform.clone(), next: next.clone() }, self.terms);
         }
+    }
+
+    fn forwards(&self, kind: Kind) -> bool {
+        kind == T::ROUTE_BY.kind() && self.active_forwarder().is_some_and(Forwarder::has_peers)
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {
@@ -183,12 +208,17 @@ impl<T: Routed> Buffering<Otlp> for Clustered<T> {
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
         // A source that stops flushes its pipeline, but other nodes still contribute to the state here.
-        let is_shared = self.is_enabled && !self.is_retired.load(Relaxed);
-        self.transform.release(if is_shared { Flush::Due } else { flush }, next);
+        let may_flush = self.is_retired.load(Relaxed) || (T::MAY_FLUSH_EARLY && flush == Flush::All);
+
+        match self.shared_forwarder().filter(|_| !may_flush) {
+            None => self.transform.release(flush, next),
+            Some(forwarder) if forwarder.defers_tick() => {}
+            Some(_) => self.transform.release(Flush::Due, next),
+        }
     }
 
     fn has_buffered_data(&self) -> bool {
-        self.is_enabled || self.transform.has_buffered_data()
+        self.shared_forwarder().is_some() || self.transform.has_buffered_data()
     }
 }
 
@@ -217,7 +247,9 @@ pub fn fuzz(records: &[u8]) {
         drop(message::read_records::<T::Moved>(T::ROUTE_BY.kind(), &records.to_vec().into()));
     }
 
+    let _ = header::Header::read(&mut &*records);
     read::<crate::processor::tail_sampling::TailSampling>(records);
     read::<crate::processor::deltatocumulative::DeltaToCumulative>(records);
+    read::<crate::processor::interval::Interval>(records);
     read::<crate::connector::servicegraph::ServiceGraph>(records);
 }

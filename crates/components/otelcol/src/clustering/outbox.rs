@@ -1,18 +1,24 @@
-//! The records that wait to be sent, in one queue per peer and under one memory limit.
+//! The records that wait for their owners, in one queue per peer and under one memory limit.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use cluster::ownership::Name;
 use component::{StateCharge, StateLimit};
 use hashbrown::HashMap;
+use tokio::time::Instant;
 
 use super::message::{MAX_RECORD_BYTES, MESSAGE_BYTES, MovedState, Record};
 
 /// Some input cannot wait for capacity, such as a flush upstream. It may exceed the limit by this factor.
 const OVERFLOW_FACTOR: usize = 2;
+/// How long a sender waits for an owner. If it timed out instead, its retry would double the data that the
+/// other owners have accepted.
+pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The queues of all peers. A record counts towards the limit until [`Outbox::release`], also in flight.
+/// The queues of all peers. A record stays in its queue until the peer has accepted it.
 pub(super) struct Outbox<S> {
+    /// No queue is empty.
     queues: HashMap<Name, Queue<S>>,
     /// Input above this size causes backpressure.
     max_bytes: usize,
@@ -20,22 +26,53 @@ pub(super) struct Outbox<S> {
     /// Moved state causes no backpressure. It was in memory before, and can be far larger than the limit.
     state_bytes: usize,
     charge: StateCharge,
+    full_since: Option<Instant>,
+    last_number: u64,
+    /// Whether senders expect their data to be safe, so that only its owner may acknowledge it.
+    is_durable: bool,
     is_closed: bool,
 }
 
 struct Queue<S> {
-    records: VecDeque<Record<S>>,
-    bytes: usize,
+    /// The records with the times at which they were queued.
+    records: VecDeque<(Instant, Record<S>)>,
+    /// The message at the front. A retry has the same number and records.
+    message: Option<Message>,
+    /// The number of records at the front that have passed [`ACK_TIMEOUT`], or were queued behind one that has.
+    overdue: usize,
+    /// The number of records at the front that newer input may have overtaken.
+    late: usize,
 }
 
-/// How much is waiting for a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fill {
-    Empty,
-    /// Less than one message.
-    Partial,
-    /// At least one message.
-    Full,
+#[derive(Clone, Copy)]
+struct Message {
+    number: u64,
+    records: usize,
+}
+
+impl<S> Queue<S> {
+    /// Returns when the senders of the records stop waiting, unless they all have.
+    fn deadline(&self) -> Option<Instant> {
+        let (queued_at, _) = self.records.front().filter(|_| self.overdue < self.records.len())?;
+        Some(*queued_at + ACK_TIMEOUT)
+    }
+
+    fn acknowledge_if_overdue(&mut self, now: Instant, is_durable: bool) {
+        if self.deadline().is_none_or(|deadline| now < deadline) {
+            return;
+        }
+
+        for (_, record) in self.records.range_mut(self.overdue..) {
+            // A source that can read its data again does not wait, and must not advance past it.
+            if let Record::Input(part) = record
+                && !(is_durable || part.receipt.is_replayable())
+            {
+                std::mem::take(&mut part.receipt).acknowledge();
+            }
+        }
+        self.overdue = self.records.len();
+        self.late = self.overdue;
+    }
 }
 
 impl<S: MovedState> Outbox<S> {
@@ -46,13 +83,25 @@ impl<S: MovedState> Outbox<S> {
             input_bytes: 0,
             state_bytes: 0,
             charge: limit.charge(0),
+            full_since: None,
+            last_number: 0,
+            is_durable: false,
             is_closed: false,
         }
     }
 
+    pub fn set_durable(&mut self, is_durable: bool) {
+        self.is_durable = is_durable;
+    }
+
     /// Returns whether senders must wait.
     pub fn is_full(&self) -> bool {
-        self.input_bytes > self.max_bytes
+        self.full_since.is_some()
+    }
+
+    /// Returns how long senders have had to wait.
+    pub fn full_for(&self) -> Duration {
+        self.full_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// Returns whether enough of the moved state has been sent to move more.
@@ -62,15 +111,29 @@ impl<S: MovedState> Outbox<S> {
 
     /// Returns whether no record is waiting or in flight.
     pub fn is_empty(&self) -> bool {
-        self.input_bytes + self.state_bytes == 0
+        self.queues.is_empty()
     }
 
-    pub fn fill(&self, peer: &str) -> Fill {
-        match self.queues.get(peer).map_or(0, |queue| queue.bytes) {
-            0 => Fill::Empty,
-            1..MESSAGE_BYTES => Fill::Partial,
-            _ => Fill::Full,
-        }
+    pub fn has_records(&self, peer: &str) -> bool {
+        self.queues.contains_key(peer)
+    }
+
+    /// Returns whether newer input may have overtaken a record for `peer`.
+    pub fn is_late(&self, peer: &str) -> bool {
+        self.queues.get(peer).is_some_and(|queue| queue.late > 0)
+    }
+
+    /// Returns whether `peer` may still get something that must precede its input. State may reach it through
+    /// another node, and the records for a node outside the sorted `ring` are about to get new owners.
+    pub fn is_unsettled(&self, peer: &str, ring: &[Name]) -> bool {
+        self.state_bytes > 0
+            || self.is_late(peer)
+            || self.queues.keys().any(|owner| ring.binary_search(owner).is_err())
+    }
+
+    /// Regards all records as late, because some have changed their owner.
+    pub fn mark_late(&mut self) {
+        self.queues.values_mut().for_each(|queue| queue.late = queue.records.len());
     }
 
     /// Queues a record. Returns it instead if it cannot be sent or stored.
@@ -83,57 +146,61 @@ impl<S: MovedState> Outbox<S> {
         }
 
         *self.total_of(&record) += size;
-        self.charge.resize(self.input_bytes + self.state_bytes);
+        self.account();
 
-        let queue = self.queue(peer);
-        queue.bytes += size;
-        queue.records.push_back(record);
+        let now = Instant::now();
+        let new = || Queue { records: VecDeque::new(), message: None, overdue: 0, late: 0 };
+        let queue = self.queues.entry(peer.clone()).or_insert_with(new);
+        queue.records.push_back((now, record));
+        queue.acknowledge_if_overdue(now, self.is_durable);
         None
     }
 
-    /// Removes the oldest records of a peer that fit into one message, and at least one if there is any.
+    /// Releases the senders that have waited for too long. Returns when to call this again.
+    pub fn acknowledge_overdue(&mut self, now: Instant) -> Option<Instant> {
+        self.queues.values_mut().for_each(|queue| queue.acknowledge_if_overdue(now, self.is_durable));
+        self.queues.values().filter_map(Queue::deadline).min()
+    }
+
+    /// Returns the number and the records of the next message for a peer. It has the oldest records that fit,
+    /// and at least one.
+    pub fn message(&mut self, peer: &str) -> Option<(u64, Vec<&Record<S>>)> {
+        let queue = self.queues.get_mut(peer)?;
+        let message = *queue.message.get_or_insert_with(|| {
+            let mut bytes = 0;
+            let fitting = queue.records.iter().take_while(|(_, record)| {
+                bytes += record.size();
+                bytes <= MESSAGE_BYTES
+            });
+
+            self.last_number += 1;
+            Message { number: self.last_number, records: fitting.count().max(1) }
+        });
+
+        Some((message.number, queue.records.range(..message.records).map(|(_, record)| record).collect()))
+    }
+
+    /// Removes the records of the last [`Outbox::message`] for a peer.
     pub fn take_message(&mut self, peer: &str) -> Vec<Record<S>> {
         let Some(queue) = self.queues.get_mut(peer) else { return Vec::new() };
+        let count = queue.message.take().map_or(0, |message| message.records);
 
-        let mut records = Vec::new();
-        let mut bytes = 0;
-        while let Some(size) = queue.records.front().map(Record::size) {
-            if bytes > 0 && bytes + size > MESSAGE_BYTES {
-                break;
-            }
-            bytes += size;
-            records.extend(queue.records.pop_front());
-        }
-
-        queue.bytes -= bytes;
+        let records: Vec<_> = queue.records.drain(..count).map(|(_, record)| record).collect();
+        queue.overdue = queue.overdue.saturating_sub(count);
+        queue.late = queue.late.saturating_sub(count);
         if queue.records.is_empty() {
-            // A move of all open traces must not leave its allocation behind.
             self.queues.remove(peer);
         }
+
+        self.release(&records);
         records
     }
 
-    /// Returns the records of a failed request to the front of their queue.
-    pub fn put_back(&mut self, peer: &Name, records: Vec<Record<S>>) {
-        for record in records.into_iter().rev() {
-            let queue = self.queue(peer);
-            queue.bytes += record.size();
-            queue.records.push_front(record);
-        }
-    }
-
-    /// Stops counting records that were taken and will not be put back.
-    pub fn release(&mut self, records: &[Record<S>]) {
-        for record in records {
-            *self.total_of(record) -= record.size();
-        }
-        self.charge.resize(self.input_bytes + self.state_bytes);
-    }
-
-    /// Removes and releases the records of all peers that are not among the sorted `nodes`.
-    pub fn take_except(&mut self, nodes: &[Name]) -> Vec<Record<S>> {
-        let removed = self.queues.extract_if(|peer, _| nodes.binary_search(peer).is_err());
-        let records: Vec<Record<S>> = removed.flat_map(|(_, queue)| queue.records).collect();
+    /// Removes the records of the peers that `is_kept` returns `false` for.
+    pub fn take_except(&mut self, is_kept: impl Fn(&str) -> bool) -> Vec<Record<S>> {
+        let removed = self.queues.extract_if(|peer, _| !is_kept(peer));
+        let records: Vec<_> =
+            removed.flat_map(|(_, queue)| queue.records).map(|(_, record)| record).collect();
 
         self.release(&records);
         records
@@ -142,11 +209,20 @@ impl<S: MovedState> Outbox<S> {
     /// Removes all records, and accepts no more.
     pub fn close(&mut self) -> Vec<Record<S>> {
         self.is_closed = true;
-        self.take_except(&[])
+        self.take_except(|_| false)
     }
 
-    fn queue(&mut self, peer: &Name) -> &mut Queue<S> {
-        self.queues.entry(peer.clone()).or_insert_with(|| Queue { records: VecDeque::new(), bytes: 0 })
+    fn release(&mut self, records: &[Record<S>]) {
+        for record in records {
+            *self.total_of(record) -= record.size();
+        }
+        self.account();
+    }
+
+    fn account(&mut self) {
+        self.charge.resize(self.input_bytes + self.state_bytes);
+        self.full_since =
+            (self.input_bytes > self.max_bytes).then(|| self.full_since.unwrap_or_else(Instant::now));
     }
 
     fn total_of(&mut self, record: &Record<S>) -> &mut usize {

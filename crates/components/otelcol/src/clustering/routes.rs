@@ -19,6 +19,14 @@ impl RoutingKey {
     pub fn of_resource(resource: &Resource<'_>) -> Self {
         Self(attributes_hash(resource.attributes()) as u64)
     }
+
+    pub fn to_le_bytes(self) -> [u8; 8] {
+        self.0.to_le_bytes()
+    }
+
+    pub fn from_le_bytes(bytes: [u8; 8]) -> Self {
+        Self(u64::from_le_bytes(bytes))
+    }
 }
 
 /// What determines the owner of an item.

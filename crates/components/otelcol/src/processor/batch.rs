@@ -68,7 +68,7 @@ const BYTE_BUCKETS: &[f64] = &[
 pub struct Arguments {
     /// Maximum time to wait for a batch to fill. With 0, data is forwarded immediately and only split by
     /// `send_batch_max_size`. A batch is also sent immediately if its client waits for an exporter, as with
-    /// `wait_for_result` or `storage`.
+    /// `wait_for_result` or `storage`, or for the node of a cluster that owns the data.
     #[syntax(default = Duration::from_millis(200))]
     pub timeout: Duration,
     /// Number of spans, data points or log records that triggers sending a batch before `timeout`.
@@ -163,13 +163,14 @@ impl Transform for Batch {
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         let kind = telemetry.kind();
-        // Without a durable queue downstream, a client's acknowledgement only means that the data is in
+        // Unless something downstream needs the receipt, an acknowledgement only means that the data is in
         // memory. Every queue holds replayable receipts, because they advance a file position or an offset.
-        let is_durable = next.is_durable(kind);
+        let needs_receipt = next.needs_receipt(kind);
         let mut full = Vec::new();
         let mut pending = self.pending.lock();
         for part in telemetry.into_parts() {
-            let part = if is_durable || part.receipt.is_replayable() { part } else { acknowledge_now(part) };
+            let part =
+                if needs_receipt || part.receipt.is_replayable() { part } else { acknowledge_now(part) };
             self.add(&mut pending, kind, part, &mut full);
         }
         if kind == Kind::Metrics {

@@ -13,8 +13,10 @@ use syntax::Block;
 use super::point_value::PointValue;
 use super::select::pattern;
 use super::streams::{
-    CollectorVersion, InvalidState, MovableState, MovingStreams, Streams, has_temporality, is_monotonic,
+    CollectorVersion, InvalidState, MovableState, MovedSeries, MovingStreams, Streams, has_temporality,
+    is_monotonic,
 };
+use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
 use crate::dropped::keep_or_record;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
@@ -32,7 +34,7 @@ syntax::text_enum! {
 }
 
 /// Converts monotonic sums, histograms and exponential histograms from cumulative to delta temporality, for
-/// backends that require deltas. In a cluster, the state of a scraped series moves with its target.
+/// backends that require deltas. In a cluster, the state of a series moves with its target or its resource.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -48,6 +50,9 @@ pub struct Arguments {
     /// Metrics to leave unchanged, even if they match `include`. A match of the name or the type is enough.
     #[syntax(block)]
     pub exclude: Metrics,
+    /// Determines whether the nodes of a cluster forward the pushed points of each resource to one of them.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
@@ -238,6 +243,27 @@ impl Buffering<Otlp> for CumulativeToDelta {
     }
 }
 
+impl Routed for CumulativeToDelta {
+    const ROUTE_BY: RouteBy = RouteBy::Resource;
+    type Moved = MovedSeries;
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<MovedSeries> {
+        self.streams.lock().take_foreign(is_foreign)
+    }
+
+    fn adopt(&self, moved: Vec<MovedSeries>, _: &Fanout<Otlp>) {
+        self.streams.lock().adopt(moved);
+    }
+
+    fn expect_missing_state(&self) {
+        self.streams.lock().record_loss();
+    }
+}
+
 impl CumulativeToDelta {
     /// Converts a point to a delta in place. An error is the reason for dropping the point.
     fn convert_point(
@@ -256,8 +282,8 @@ impl CumulativeToDelta {
         let start = entry.point.start_time();
         let time = entry.point.time();
         let is_empty = matches!(&entry.point, DataPoint::Number(point) if point.value().is_none());
-        // An evicted series that returns would otherwise have its whole total forwarded a second time.
-        let tracked_since = self.started_at.max(streams.evicted_until());
+        // A forgotten series that returns would otherwise have its whole total forwarded a second time.
+        let tracked_since = self.started_at.max(streams.forgotten_until());
         let baselines = streams.get_or_insert(entry, usize::MAX, || {
             (Vec::with_capacity(1), size_of::<Baseline>() + current.heap_bytes())
         });
@@ -268,8 +294,13 @@ impl CumulativeToDelta {
                 && baseline.is_empty == is_empty
                 && discriminant(&baseline.value) == discriminant(&current)
         };
-        let previous = baselines.iter().position(is_same_series).map(|at| baselines.remove(at));
+        let mut previous = baselines.iter().position(is_same_series).map(|at| baselines.remove(at));
         let delta = previous.as_ref().and_then(|previous| current.delta_since(&previous.value));
+        // A retry can arrive after a newer point. As a baseline, it would repeat the increase in between.
+        if let Some(newer) = previous.take_if(|previous| delta.is_none() && time < previous.time) {
+            baselines.push(newer);
+            return Err("its timestamp, which is older than the latest of its series");
+        }
         if let Some(previous) = &previous {
             current.replace_nan_sum(&previous.value);
         }

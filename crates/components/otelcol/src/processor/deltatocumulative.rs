@@ -1,9 +1,10 @@
 //! `otelcol.processor.deltatocumulative`: converts delta metrics to cumulative temporality.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use byte_reader::ByteReader as _;
+use cluster::Cluster;
 use component::{Buffering, BuildError, DropRecorder, Fanout, Flush, Parts, Setup, Transform};
 use model::flow::Consume as _;
 use otlp::{DataPoint, Kind, Level, Otlp, Telemetry, Temporality};
@@ -12,7 +13,7 @@ use prometheus::{IntCounterVec, IntGauge};
 use syntax::Block;
 
 use super::point_value::PointValue;
-use super::streams::{Streams, has_temporality};
+use super::streams::{InvalidState, MovableState, MovedSeries, Streams, has_temporality, is_pulled};
 use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
 use crate::connector::flush_clock::zero_range;
 use crate::dropped::{copy_without_receipts, keep_or_record};
@@ -30,7 +31,7 @@ pub struct Arguments {
     /// Maximum number of tracked series. Points of further series are dropped. Must be greater than 0.
     #[syntax(default = i64::MAX)]
     pub max_streams: i64,
-    /// Forwards the points of each resource to one node of the cluster.
+    /// Determines whether the nodes of a cluster forward the pushed points of each resource to one of them.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// The components that receive this component's output.
@@ -55,8 +56,26 @@ struct AccumulatedSeries {
     value: PointValue,
     start: u64,
     last_time: u64,
-    /// Selects the owner in a cluster. A scraped series has none, because it stays with its target.
-    routing_key: Option<RoutingKey>,
+}
+
+impl MovableState for AccumulatedSeries {
+    fn encode(&self, out: &mut Vec<u8>) {
+        out.extend(self.start.to_le_bytes());
+        out.extend(self.last_time.to_le_bytes());
+        self.value.encode_with_extremes(out);
+    }
+
+    fn decode(input: &mut &[u8]) -> Result<Self, InvalidState> {
+        Ok(Self {
+            start: input.take_u64_le()?,
+            last_time: input.take_u64_le()?,
+            value: PointValue::decode_with_extremes(input)?,
+        })
+    }
+
+    fn heap_bytes(&self) -> usize {
+        self.value.heap_bytes()
+    }
 }
 
 /// What became of a point that is kept.
@@ -101,6 +120,8 @@ pub struct DeltaToCumulative {
     arguments: Arguments,
     /// Shared with the instances before and after a reload.
     streams: Arc<Mutex<Streams<AccumulatedSeries>>>,
+    /// `None` if the node processes only its own input.
+    cluster: Option<Arc<Cluster>>,
     tracked: IntGauge,
     points: IntCounterVec,
     dropped: DropRecorder<Otlp>,
@@ -131,6 +152,10 @@ impl Transform for DeltaToCumulative {
         Ok(Self {
             arguments: arguments.clone(),
             streams: Arc::new(Mutex::new(Streams::new(setup)?)),
+            cluster: setup
+                .services()
+                .get()
+                .filter(|_| arguments.clustering.as_ref().is_none_or(|block| block.enabled)),
             tracked: tracked.map_err(BuildError::new)?,
             points: points.map_err(BuildError::new)?,
             dropped: DropRecorder::new(setup),
@@ -154,17 +179,23 @@ impl Transform for DeltaToCumulative {
             return next.consume(telemetry);
         }
 
-        let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
+        let has_peers = self.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
+        let mut streams = self.streams.lock();
+        // With the block, the former owner of a series may be a node of release 1.3.0, whose totals do not move.
+        let may_restart = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
+            || streams.has_loss_within(self.arguments.max_stale);
+
         let mut needs_zero = Vec::new();
-        let summed = self.streams.lock().rewrite(telemetry, next, |streams, entry| {
-            let outcome = self.add(streams, entry);
+        let summed = streams.rewrite(telemetry, next, |streams, entry| {
+            let outcome = self.add(streams, entry, has_peers);
             self.points.with_label_values(&[outcome.err().map_or("", DropReason::label)]).inc();
 
-            if is_clustered {
-                needs_zero.extend(outcome.map(|outcome| outcome == Outcome::Started && !is_scraped(entry)));
+            if may_restart {
+                needs_zero.extend(outcome.map(|outcome| outcome == Outcome::Started && !is_pulled(entry)));
             }
             keep_or_record(&self.dropped, entry, outcome.map(drop).map_err(DropReason::description))
         });
+        drop(streams);
 
         let mut output = self.zeros(&summed, &needs_zero);
         output.append(summed);
@@ -196,6 +227,7 @@ impl DeltaToCumulative {
         &self,
         streams: &mut Streams<AccumulatedSeries>,
         entry: &mut otlp::Entry<'_>,
+        has_peers: bool,
     ) -> Result<Outcome, DropReason> {
         if !has_temporality(entry, Temporality::DELTA) {
             return Ok(Outcome::Forwarded);
@@ -211,24 +243,24 @@ impl DeltaToCumulative {
         };
 
         let start = entry.point.start_time();
-        let time = entry.point.time();
+        let mut time = entry.point.time();
         let max = usize::try_from(self.arguments.max_streams).unwrap_or(usize::MAX);
         let mut is_new = false;
         let sum = streams.get_or_insert(entry, max, || {
             is_new = true;
-            let routing_key = (!is_scraped(entry)).then(|| RoutingKey::of_resource(&entry.resource));
-            let series = AccumulatedSeries { value: delta.clone(), start, last_time: time, routing_key };
-            (series, delta.heap_bytes())
+            (AccumulatedSeries { value: delta.clone(), start, last_time: time }, delta.heap_bytes())
         });
 
         let sum = sum.ok_or(DropReason::Limit)?;
         if is_new {
             return Ok(Outcome::Started);
         }
-        if start < sum.start {
+        if has_peers && is_count_of_connector(entry) {
+            time = time.max(sum.last_time.saturating_add(1));
+            entry.point.set_time(time);
+        } else if start < sum.start {
             return Err(DropReason::OlderStart);
-        }
-        if time <= sum.last_time {
+        } else if time <= sum.last_time {
             return Err(DropReason::OutOfOrder);
         }
 
@@ -244,7 +276,7 @@ impl DeltaToCumulative {
     }
 
     /// Returns a zero for each point of `totals` whose entry in `needs_zero` is set. Without it, `rate()` would
-    /// miss a restart on a new owner, unless the first delta is less than the former total.
+    /// miss a restart after a lost total, unless the first delta is less than the former total.
     fn zeros(&self, totals: &Telemetry, needs_zero: &[bool]) -> Telemetry {
         if !needs_zero.contains(&true) {
             return Telemetry::empty(Kind::Metrics);
@@ -279,29 +311,38 @@ impl DeltaToCumulative {
     }
 }
 
-fn is_scraped(entry: &otlp::Entry<'_>) -> bool {
-    entry.origin.is_some_and(|origin| origin.target.is_some())
+/// Returns whether a point covers no period and comes from no client, like those of `otelcol.connector.count`.
+/// The nodes generate such points for the same series concurrently, so they arrive in any order.
+fn is_count_of_connector(entry: &otlp::Entry<'_>) -> bool {
+    let start = entry.point.start_time();
+    let is_generated = entry.origin.is_none_or(|origin| origin.peer.is_none() && !origin.is_pulled());
+
+    is_generated && (start == 0 || start == entry.point.time())
 }
 
-/// A total restarts on its new owner. The former owner must forget it: if the resource returned, the old total
-/// would follow the lower one, and `rate()` would count it a second time.
 impl Routed for DeltaToCumulative {
     const ROUTE_BY: RouteBy = RouteBy::Resource;
-    type Moved = Infallible;
+    type Moved = MovedSeries;
 
     fn clustering(arguments: &Arguments) -> Option<&Clustering> {
         arguments.clustering.as_ref()
     }
 
-    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<Infallible> {
-        self.streams.lock().retain(|series| !series.routing_key.is_some_and(is_foreign));
-        Vec::new()
+    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<MovedSeries> {
+        self.streams.lock().take_foreign(is_foreign)
     }
 
-    fn adopt(&self, _: Vec<Infallible>, _: &Fanout<Otlp>) {}
+    fn adopt(&self, moved: Vec<MovedSeries>, _: &Fanout<Otlp>) {
+        self.streams.lock().adopt(moved);
+    }
 
+    /// An old total that followed a lower one would count a second time in `rate()`.
     fn discard_outdated(&self) {
-        self.streams.lock().retain(|series| series.routing_key.is_none());
+        self.streams.lock().remove_foreign(&|_| true).for_each(drop);
+    }
+
+    fn expect_missing_state(&self) {
+        self.streams.lock().record_loss();
     }
 }
 

@@ -2,16 +2,20 @@
 
 use std::time::{Duration, Instant};
 
+use byte_reader::ByteReader as _;
+use bytes::Bytes;
 use component::{Buffering, BuildError, Fanout, Flush, Parts, Setup, Transform};
 use model::flow::{Consume as _, Signal as _};
 use otlp::{
-    DataPoint, Entry, ExportBuilder, Kind, Level, Metric, MetricData, MetricKind, Otlp, Resource, Scope,
-    Telemetry, Temporality,
+    DataPoint, Entry, ExportBuilder, Kind, Level, Metric, MetricData, MetricKind, Otlp, Part, Resource,
+    Scope, Telemetry, Temporality,
 };
 use parking_lot::Mutex;
 use syntax::Block;
 
 use super::streams::{Streams, has_temporality, is_monotonic};
+use crate::clustering::message::{self, MessageError, MovedState};
+use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
 use crate::output::DebugMetrics;
 use crate::tenant::{self, Tenant};
 use crate::{Consumer, Exports, Output, flush};
@@ -26,6 +30,9 @@ pub struct Arguments {
     /// Metric types that are forwarded immediately. Delta metrics and non-monotonic sums always are.
     #[syntax(block)]
     pub passthrough: Passthrough,
+    /// Determines whether the nodes of a cluster forward the pushed points of each resource to one of them.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
@@ -110,6 +117,38 @@ impl LatestPoint {
     }
 }
 
+fn request_of(tenant: &Tenant, points: &[&LatestPoint]) -> Part {
+    let mut builder = ExportBuilder::new(Kind::Metrics);
+    points.iter().for_each(|point| builder.add(&point.to_entry()));
+    tenant.part(builder.finish(), points.len())
+}
+
+/// The latest point of a series on its way to its owner. The former owner would forward it after newer ones.
+pub(crate) struct MovedPoint {
+    key: RoutingKey,
+    request: Part,
+}
+
+impl MovedState for MovedPoint {
+    fn key(&self) -> RoutingKey {
+        self.key
+    }
+
+    fn size(&self) -> usize {
+        message::part_size(&self.request)
+    }
+
+    fn write(&self, out: &mut Vec<u8>) {
+        out.extend(self.key.to_le_bytes());
+        message::write_part(&self.request, out);
+    }
+
+    fn read(input: &mut &[u8], message: &Bytes) -> Result<Self, MessageError> {
+        let key = RoutingKey::from_le_bytes(input.take_array()?);
+        Ok(Self { key, request: message::read_part(Kind::Metrics, input, message)? })
+    }
+}
+
 /// The `otelcol.processor.interval` component.
 pub struct Interval {
     arguments: Arguments,
@@ -169,15 +208,39 @@ impl Buffering<Otlp> for Interval {
 
         let mut output = Telemetry::empty(Kind::Metrics);
         for (tenant, points) in tenant::group(latest_points.iter().map(|point| (&point.tenant, point))) {
-            let mut builder = ExportBuilder::new(Kind::Metrics);
-            points.iter().for_each(|point| builder.add(&point.to_entry()));
-            output.push(tenant.part(builder.finish(), points.len()));
+            output.push(request_of(tenant, &points));
         }
         flush::forward(output, next);
     }
 
     fn has_buffered_data(&self) -> bool {
         self.state.lock().0.len() > 0
+    }
+}
+
+impl Routed for Interval {
+    const ROUTE_BY: RouteBy = RouteBy::Resource;
+    /// The points of a scrape target must leave before its next owner has newer ones.
+    const MAY_FLUSH_EARLY: bool = true;
+    type Moved = MovedPoint;
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<MovedPoint> {
+        let mut state = self.state.lock();
+        let moved = state.0.remove_foreign(is_foreign).map(|(key, _, series)| MovedPoint {
+            key,
+            request: request_of(&series.state.tenant, &[&series.state]),
+        });
+        moved.collect()
+    }
+
+    fn adopt(&self, moved: Vec<MovedPoint>, next: &Fanout<Otlp>) {
+        let mut points = Telemetry::empty(Kind::Metrics);
+        moved.into_iter().for_each(|moved| points.push(moved.request));
+        self.apply(points, next);
     }
 }
 

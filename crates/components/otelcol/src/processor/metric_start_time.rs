@@ -13,7 +13,10 @@ use syntax::Block;
 
 use super::point_value::PointValue;
 use super::select::pattern;
-use super::streams::{CollectorVersion, InvalidState, MovableState, MovingStreams, Streams};
+use super::streams::{
+    CollectorVersion, InvalidState, MovableState, MovedSeries, MovingStreams, Streams, Tracked,
+};
+use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
 use crate::dropped::keep_or_record;
 use crate::exporter::resource_groups::split_by_resource;
 use crate::output::DebugMetrics;
@@ -36,7 +39,7 @@ syntax::text_enum! {
 }
 
 /// Sets the start time of sums, histograms and summaries that have none, such as those from Prometheus. In a
-/// cluster, the state of a scraped series moves with its target.
+/// cluster, the state of a series moves with its target or its resource.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -49,6 +52,9 @@ pub struct Arguments {
     /// Regular expression for the name of the metric that holds the start time in seconds. Defaults to the
     /// name `process_start_time_seconds`. Requires the strategy `start_time_metric`.
     pub start_time_metric_regex: String,
+    /// Determines whether the nodes of a cluster forward the pushed points of each resource to one of them.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// The components that receive this component's output.
     #[syntax(block, required)]
     pub output: Output,
@@ -247,9 +253,9 @@ impl Transform for MetricStartTime {
         for group in groups {
             let start = uses_metric.then(|| self.start_from_metric(&group).unwrap_or(self.fallback_start));
             adjusted.append(self.streams.lock().rewrite(group, next, |streams, entry| {
-                let is_kept = !self.needs_start_time(entry) || self.adjust(entry, start, streams);
-                let reason = "the strategy subtract_initial_point, as the first point of its series";
-                keep_or_record(&self.dropped, entry, if is_kept { Ok(()) } else { Err(reason) })
+                let outcome =
+                    if self.needs_start_time(entry) { self.adjust(entry, start, streams) } else { Ok(()) };
+                keep_or_record(&self.dropped, entry, outcome)
             }));
         }
 
@@ -271,6 +277,23 @@ impl Buffering<Otlp> for MetricStartTime {
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {
         // Alloy marks series and removes the unmarked ones, so a series survives for up to two intervals.
         self.streams.lock().remove_stale(self.gc_interval.saturating_mul(2));
+    }
+}
+
+impl Routed for MetricStartTime {
+    const ROUTE_BY: RouteBy = RouteBy::Resource;
+    type Moved = MovedSeries;
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<MovedSeries> {
+        self.streams.lock().take_foreign(is_foreign)
+    }
+
+    fn adopt(&self, moved: Vec<MovedSeries>, _: &Fanout<Otlp>) {
+        self.streams.lock().adopt(moved);
     }
 }
 
@@ -299,28 +322,36 @@ impl MetricStartTime {
         is_eligible && (start == 0 || start == entry.point.time())
     }
 
-    /// Sets the start time of a point. Returns whether the point should be forwarded.
+    /// Sets the start time of a point. An error is the reason for dropping the point.
     fn adjust(
         &self,
         entry: &mut Entry<'_>,
         process_start: Option<u64>,
         streams: &mut Streams<Series>,
-    ) -> bool {
+    ) -> Result<(), &'static str> {
         let time = entry.point.time();
         let Some(total) = Total::read(&entry.point) else {
             let start = streams.get(entry).map(|series| series.start).or(process_start).unwrap_or(time);
             entry.point.set_start_time(start);
-            return true;
+            return Ok(());
         };
-        let series = streams.get_or_insert(entry, usize::MAX, || (Series::default(), 2 * total.heap_bytes()));
-        let Some(series) = series else { return true };
-        match series.previous.as_ref().map(|previous| total.is_reset_since(previous)) {
+        let series = streams.track(entry, usize::MAX, || (Series::default(), 2 * total.heap_bytes()));
+        let Some(Tracked { state: series, latest, .. }) = series else { return Ok(()) };
+
+        let is_reset = series.previous.as_ref().map(|previous| total.is_reset_since(previous));
+        // A retry can arrive after a newer point. As a reset, it would repeat the whole total.
+        if is_reset == Some(true) && time < *latest {
+            return Err("its timestamp, which is older than the latest of its series");
+        }
+        *latest = time;
+
+        match is_reset {
             None => {
                 series.start = process_start.unwrap_or(time);
                 if self.strategy == Strategy::SubtractInitialPoint {
                     series.initial = Some(total.clone());
                     series.previous = Some(total);
-                    return false;
+                    return Err("the strategy subtract_initial_point, as the first point of its series");
                 }
             }
             Some(true) => {
@@ -334,7 +365,7 @@ impl MetricStartTime {
         }
         entry.point.set_start_time(series.start);
         series.previous = Some(total);
-        true
+        Ok(())
     }
 }
 

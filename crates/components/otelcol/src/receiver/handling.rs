@@ -308,7 +308,7 @@ impl TransportOptions {
         let grpc_port =
             address.filter(|_| net::grpc::is_call(request.headers())).map(|address| address.port());
         let headers = if self.include_headers { copy_headers(request.headers()) } else { Vec::new() };
-        let origin = Arc::new(Origin { peer, grpc_port, headers, attributes, target: None });
+        let origin = Arc::new(Origin { peer, grpc_port, headers, attributes, ..Origin::default() });
         // The body is read even without capacity downstream, because rejected items are counted. The server
         // limits the total memory of all bodies. The gRPC frame header adds five bytes.
         let (parts, body) = push_state.read(request, self.max_bytes.saturating_add(5)).await?;
@@ -317,7 +317,7 @@ impl TransportOptions {
             net::grpc::timeout(&parts.headers).map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout / 10 * 9);
         // A client that times out retries with the same bytes. The hash includes the signal, headers and
         // identity, so that equal bodies of different signals or tenants are distinct requests.
-        let hash = push_state.downstream().is_durable(kind).then(|| request_hash(kind, &origin, &body));
+        let hash = push_state.downstream().needs_receipt(kind).then(|| request_hash(kind, &origin, &body));
         let size =
             if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
         let (Decoded { telemetry, skipped }, _working) = push_state
@@ -355,7 +355,7 @@ impl TransportOptions {
         Ok(skipped)
     }
 
-    /// Forwards a decoded request. With a `hash`, waits until its data is on disk or delivered.
+    /// Forwards a decoded request. With a `hash`, waits until its receipt is acknowledged.
     async fn forward<R: TelemetryReceiver>(
         push_state: &PushState<R>,
         telemetry: Telemetry,

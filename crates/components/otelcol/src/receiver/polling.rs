@@ -9,14 +9,13 @@ use component::{
     Stability, WorkOutcome,
 };
 use otlp::encode::TimeRange;
-use otlp::{Kind, Otlp};
+use otlp::{Kind, Origin, Otlp, Part, Telemetry};
 use prometheus::IntCounter;
 use syntax::Block;
 use tokio::time::Instant;
 
 use super::item_counters::{self, Outcome};
 use crate::Output;
-use crate::connector::generated_telemetry;
 use crate::own_metrics::Identified;
 
 /// When and on which nodes a receiver collects.
@@ -169,8 +168,11 @@ impl<P: Poll> Polling<P> {
     /// Forwards the metrics. Returns the reason if some of them are missing or were dropped.
     fn forward(&self, collection: Collection) -> Option<ClassifiedError> {
         let Collection { request, points, partial_error } = collection;
+        let origin = (!self.schedule.is_clustered).then(|| Origin::local().into());
+        let metrics = Part { bytes: request.into(), items: points, origin, ..Part::default() };
+
         if points > 0
-            && let Err(capacity) = self.next.send(generated_telemetry(Kind::Metrics, request, points))
+            && let Err(capacity) = self.next.send(Telemetry::from_part(Kind::Metrics, metrics))
         {
             self.rejected.inc_by(points as u64);
             return Some(format!("dropped a collection: {capacity}; check the downstream components").into());

@@ -14,7 +14,7 @@ fn logs() -> Telemetry {
         grpc_port: Some(50000),
         headers: vec![("x-tenant".into(), "blue".into())],
         attributes: vec![("user".into(), "ann".into())],
-        target: None,
+        ..Origin::default()
     };
     let logs = Telemetry::validate(Kind::Logs, from_json(Kind::Logs, json).unwrap().into()).unwrap();
     logs.with_origin_and_receipt(Some(Arc::new(origin)), &Receipt::default())

@@ -303,24 +303,22 @@ fn loki_exporter_label_can_be_disabled() {
 }
 
 #[test]
-fn sampler_in_a_cluster_is_reported_until_it_has_a_clustering_setting() {
-    let convert_sampler = |setting: &str, clustering| {
+fn sampler_gets_a_clustering_block_only_from_its_settings() {
+    let convert_sampler = |setting: &str| {
         let file = format!(
             "receivers: {{otlp: {{protocols: {{grpc: }}}}}}\nexporters: {{debug: }}\n\
              processors: {{tail_sampling: {{{setting}policies: [{{name: all, type: always_sample}}]}}}}\n\
              service: {{pipelines: {{traces: {{receivers: [otlp], processors: [tail_sampling], exporters: [debug]}}}}}}"
         );
         let mut report = Report::new(catalog::test_families());
-        let text = convert(&file, None, "", clustering, &mut report).unwrap();
+        let text = convert(&file, None, "", Clustering::Unspecified, &mut report).unwrap();
 
-        assert!(!report.has_errors(), "{:?}", report.lines);
-        (text, report.lines.concat().contains("runs otelcol.processor.tail_sampling.default"))
+        assert!(!report.has_errors() && !report.lines.concat().contains("cluster"), "{:?}", report.lines);
+        text
     };
 
-    assert!(convert_sampler("", Clustering::Unspecified).1);
-    assert!(!convert_sampler("", Clustering::Disabled).1);
+    assert!(!convert_sampler("").contains("clustering"));
 
-    let (text, is_reported) = convert_sampler("clustering: {enabled: true}, ", Clustering::Unspecified);
-    assert!(!is_reported);
+    let text = convert_sampler("clustering: {enabled: true}, ");
     assert_contains_all(&text, &["clustering { enabled = true }"]);
 }

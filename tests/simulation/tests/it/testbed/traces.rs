@@ -35,7 +35,7 @@ const ERROR: u64 = 2;
 
 /// Returns a configuration with default settings, except that spans wait for the batch of their counterpart.
 pub fn config(is_clustered: bool, slow_ms: u64) -> String {
-    let clustering = if is_clustered { "clustering { enabled = true }" } else { "" };
+    let clustering = format!("clustering {{ enabled = {is_clustered} }}");
 
     format!(
         r#"otelcol.receiver.simulated "apps" {{

@@ -67,6 +67,27 @@ impl MovableState for PointValue {
     }
 }
 
+impl PointValue {
+    /// Like [`MovableState::encode`], with the extremes of a histogram.
+    pub(in crate::processor) fn encode_with_extremes(&self, out: &mut Vec<u8>) {
+        self.encode(out);
+
+        if let Self::Histogram(histogram) = self {
+            histogram.extremes.iter().for_each(|extreme| extreme.encode(out));
+        }
+    }
+
+    /// Reads the output of [`PointValue::encode_with_extremes`].
+    pub(in crate::processor) fn decode_with_extremes(input: &mut &[u8]) -> Result<Self, InvalidState> {
+        let mut value = Self::decode(input)?;
+
+        if let Self::Histogram(histogram) = &mut value {
+            histogram.extremes = [MovableState::decode(input)?, MovableState::decode(input)?];
+        }
+        Ok(value)
+    }
+}
+
 impl Buckets {
     fn encode(&self, out: &mut Vec<u8>) {
         match self {

@@ -11,7 +11,7 @@ use hashbrown::HashMap;
 use model::source_state::{SourceId, SourceState};
 use parking_lot::{Mutex, MutexGuard};
 
-use super::{CollectorVersion, SeriesId, Streams};
+use super::{CollectorVersion, SeriesId, Streams, Tracked};
 
 const VERSION: u8 = 1;
 
@@ -103,7 +103,7 @@ impl<T: MovableState> SourceState for MovingStreams<T> {
         let mut out = vec![VERSION];
         for (id, currency) in targets.as_mut()?.0.get_mut(&source)? {
             *currency = Currency::Copy;
-            let Some((state, _, _)) = series.get(id) else { continue };
+            let Some(Tracked { state, .. }) = series.get(id) else { continue };
 
             // The series that do not fit start afresh on the other node.
             let length = out.len();

@@ -10,7 +10,7 @@ use crate::output::DebugMetrics;
 use crate::processor::statements::ErrorMode;
 
 /// Buffers spans in memory and keeps or drops each trace as a whole, according to sampling policies. All
-/// spans of a trace must reach the same collector, or a cluster in which `clustering` is enabled.
+/// spans of a trace must reach the same collector, or any node of the same cluster.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -35,7 +35,7 @@ pub struct Arguments {
     pub expected_new_traces_per_sec: u64,
     /// Stop evaluating policies after the first one that samples the trace.
     pub sample_on_first_match: bool,
-    /// Drop buffered traces on shutdown, instead of deciding them early. With `clustering`, this applies only
+    /// Drop buffered traces on shutdown, instead of deciding them early. In a cluster, this applies only
     /// to the traces that no other node accepts.
     pub drop_pending_traces_on_shutdown: bool,
     /// Traces that exceed this size in bytes are dropped immediately. 0 means no limit.
@@ -43,7 +43,7 @@ pub struct Arguments {
     /// Number of decisions to remember for late spans, as an object with the keys `sampled_cache_size` and
     /// `non_sampled_cache_size`. Each size is raised to at least `num_traces`.
     pub decision_cache: DecisionCache,
-    /// Forwards the spans of each trace to one node of the cluster.
+    /// Determines whether the nodes of a cluster forward the spans of each trace to one of them.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// The components that receive the sampled traces.

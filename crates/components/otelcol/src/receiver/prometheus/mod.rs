@@ -144,11 +144,14 @@ impl Prometheus {
 }
 
 /// Names the target of a clustered scrape, so that the state of later processors can move with it.
+/// Pushed samples have no origin.
 fn origin_of(batch: &Batch) -> Option<Arc<Origin>> {
-    let slot = batch.slot.filter(|slot| slot.is_assigned)?;
+    let slot = batch.slot?;
     let target = SourceId { key: batch.source, replica: slot.replica };
+    let origin =
+        if slot.is_assigned { Origin { target: Some(target), ..Origin::default() } } else { Origin::local() };
 
-    Some(Arc::new(Origin { target: Some(target), ..Origin::default() }))
+    Some(Arc::new(origin))
 }
 
 /// The metrics of a target.

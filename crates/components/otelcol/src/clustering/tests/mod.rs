@@ -1,12 +1,15 @@
 //! Tests of forwarding between components on an in-memory network. tests/simulation runs whole nodes.
 
+mod defaults;
+mod series;
+
 use std::convert::Infallible;
 use std::path::Path;
 
 use bytes::Bytes;
 use cluster::memory::Network;
 use cluster::{Clock, Config};
-use component::{Services, StateLimit};
+use component::{FootprintCell, Services, StateLimit};
 use model::flow::{Consume, MetadataPolicy, QueueControl, TenantKey, Visitor};
 use otlp::{Origin, Part};
 use parking_lot::Mutex;
@@ -16,7 +19,10 @@ use serde_json::{Value as Json, json};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
-use super::message::{Forward, Message, MessageError, Record, Response, read_records, write_records};
+use super::header::Header;
+use super::message::{
+    Forward, MessageError, Record, Response, compress, decompress, read_records, write_records,
+};
 use super::routes::Routes;
 use super::*;
 use crate::connector::servicegraph::ServiceGraph;
@@ -24,6 +30,7 @@ use crate::processor::deltatocumulative::DeltaToCumulative;
 use crate::processor::tail_sampling::TailSampling;
 
 const ENABLED: &str = "clustering { enabled = true }";
+const DISABLED: &str = "clustering { enabled = false }";
 const SAMPLE_ALL: &str = "policy {\nname = \"all\"\ntype = \"always_sample\"\n}";
 const SECOND: Duration = Duration::from_secs(1);
 /// Long enough for nodes to find each other, and for state to move.
@@ -32,6 +39,11 @@ const TENANT_HEADER: &str = "x-scope-orgid";
 
 fn forward() -> Forward {
     Forward { component: "x".to_owned() }
+}
+
+/// Returns a request as release 1.3.0 sends it.
+fn version_1<S: MovedState>(records: &[Record<S>]) -> Bytes {
+    compress(&write_records(records), Header::Version1 { has_bypassed: false }.encode()).unwrap()
 }
 
 /// An exporter that forwards the tenant header.
@@ -45,7 +57,8 @@ struct Exporter {
 
 impl Consume<Otlp> for Exporter {
     fn consume(&self, telemetry: Telemetry) {
-        self.received.lock().push(telemetry);
+        self.received.lock().push(crate::dropped::copy_without_receipts(&telemetry));
+        <Otlp as model::flow::Signal>::acknowledge(telemetry);
     }
 
     fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
@@ -96,8 +109,15 @@ fn build<T: Routed>(settings: &str, setup: &Setup) -> Clustered<T> {
 
 impl<T: Routed> Node<T> {
     fn start(network: &Network, number: u8, settings: &str) -> Self {
+        Self::start_with(network, number, settings, Footprint::default())
+    }
+
+    fn start_with(network: &Network, number: u8, settings: &str, footprint: Footprint) -> Self {
         let cluster = join(network, number);
-        let setup = Setup::detached("x", Path::new("/nowhere"), Services::default().with(cluster.clone()));
+        let cell = FootprintCell::default();
+        let _ = cell.replace(footprint);
+        let services = Services::default().with(cluster.clone()).with(cell);
+        let setup = Setup::detached("x", Path::new("/nowhere"), services);
 
         let exporter = Exporter {
             received: Arc::default(),
@@ -169,7 +189,7 @@ fn origin() -> Arc<Origin> {
         grpc_port: Some(4711),
         headers: vec![(TENANT_HEADER.into(), "north".into()), ("user-agent".into(), "java".into())],
         attributes: vec![("username".into(), "ada".into())],
-        target: None,
+        ..Origin::default()
     })
 }
 
@@ -235,16 +255,14 @@ fn assert_reader_is_safe<S: MovedState>(kind: Kind, records: Vec<Record<S>>) {
     let encoded = Bytes::from(write_records(&records));
     assert!(encoded.len() <= records.iter().map(Record::size).sum());
 
-    let body = Message { has_bypassed: true, records }.encode().unwrap();
-    let decoded = Message::<S>::decode(kind, &body).unwrap();
-    assert!(decoded.has_bypassed);
-    assert_eq!(write_records(&decoded.records), encoded);
+    let body = compress(&encoded, Vec::new()).unwrap();
+    assert_eq!(write_records(&decompress::<S>(kind, &body).unwrap()), encoded);
 
     for length in 0..encoded.len() {
         assert!(read_records::<S>(kind, &encoded.slice(..length)).is_err(), "{length}");
     }
     for length in 0..body.len() {
-        assert!(matches!(Message::<S>::decode(kind, &body[..length]), Err(MessageError::Malformed(_))));
+        assert!(matches!(decompress::<S>(kind, &body[..length]), Err(MessageError::Malformed(_))));
     }
 
     let mut random = StdRng::seed_from_u64(91);
@@ -283,15 +301,20 @@ async fn damaged_messages_are_rejected_or_valid() {
     let graph = Node::<ServiceGraph>::start(&network, 2, "dimensions = [\"service.name\"]");
     assert_reader_is_safe(Kind::Traces, records(&graph));
 
+    let totals = Node::<DeltaToCumulative>::start(&network, 3, "");
+    totals.send(deltas(1).split(2, usize::MAX).remove(0));
+    let moved = totals.component.transform.take_foreign(&|_| true);
+    assert_reader_is_safe(Kind::Metrics, moved.into_iter().map(Record::State).collect());
+
     let points = deltas(1).split(1, usize::MAX).remove(0).into_parts();
     assert_reader_is_safe::<Infallible>(Kind::Metrics, points.into_iter().map(Record::Input).collect());
 }
 
 #[tokio::test(start_paused = true)]
-async fn malformed_request_is_rejected_and_node_without_the_block_has_no_handler() {
+async fn malformed_request_is_rejected_and_disabled_node_has_no_handler() {
     let network = Network::new();
     let clustered = sampler(&network, 1);
-    let plain = Node::<TailSampling>::start(&network, 2, SAMPLE_ALL);
+    let plain = Node::<TailSampling>::start(&network, 2, &format!("{SAMPLE_ALL}\n{DISABLED}"));
     sleep(SETTLE).await;
 
     let response =
@@ -339,8 +362,7 @@ async fn trace_that_reaches_the_wrong_node_moves_to_its_owner() {
     let nodes = [sampler(&network, 1), sampler(&network, 2)];
     sleep(SETTLE).await;
 
-    let records = spans(0..40, 1).into_parts().into_iter().map(Record::<Infallible>::Input).collect();
-    let body = Message { has_bypassed: false, records }.encode().unwrap();
+    let body = version_1(&[Record::<Infallible>::Input(spans(0..40, 1).into_parts().remove(0))]);
     nodes[0].cluster.calls().ask(&forward(), "node-2", &body).await.unwrap();
     sleep(SETTLE).await;
     nodes[0].send(spans(0..40, 1));
@@ -398,9 +420,10 @@ async fn traces_for_a_silent_peer_are_decided_early_at_the_deadline() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn adding_and_removing_the_block_keeps_open_and_queued_traces() {
+async fn enabling_and_disabling_keeps_open_and_queued_traces() {
     let network = Network::new();
-    let mut nodes = [1, 2].map(|number| Node::<TailSampling>::start(&network, number, SAMPLE_ALL));
+    let disabled = format!("{SAMPLE_ALL}\n{DISABLED}");
+    let mut nodes = [1, 2].map(|number| Node::<TailSampling>::start(&network, number, &disabled));
     nodes.iter().for_each(|node| node.send(spans(0..40, 1)));
     sleep(SETTLE).await;
 
@@ -409,7 +432,7 @@ async fn adding_and_removing_the_block_keeps_open_and_queued_traces() {
         sleep(SETTLE).await;
     }
     nodes[0].send(spans(100..140, 1));
-    nodes.iter_mut().for_each(|node| node.reload(SAMPLE_ALL));
+    nodes.iter_mut().for_each(|node| node.reload(&disabled));
     assert_eq!(nodes[0].output_items() + nodes[1].output_items(), 0);
 
     sleep(31 * SECOND).await;
@@ -428,7 +451,7 @@ async fn flush_by_a_stopping_source_decides_no_shared_trace() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn deltas_are_added_on_one_node_and_restart_when_their_resource_returns() {
+async fn deltas_are_added_on_one_node_and_their_totals_move() {
     let network = Network::new();
     let mut first = Node::<DeltaToCumulative>::start(&network, 1, ENABLED);
     first.send(deltas(1));
@@ -443,19 +466,18 @@ async fn deltas_are_added_on_one_node_and_restart_when_their_resource_returns() 
     second.send(deltas(4));
     sleep(SECOND).await;
 
-    let moved = totals_of(10, &second.output());
+    let moved = totals_of(20, &second.output());
     assert!((1..20).contains(&moved), "{moved}");
     assert_eq!(totals_of(20, &first.output()), 20 - moved);
 
     second.stop().await;
     sleep(SETTLE).await;
     first.send(deltas(5));
-    let output = first.output();
-    assert_eq!((totals_of(5, &output), totals_of(25, &output)), (moved, 20 - moved));
+    assert_eq!(totals_of(25, &first.output()), 20);
 }
 
 #[tokio::test(start_paused = true)]
-async fn bypassed_node_does_not_continue_its_totals() {
+async fn bypassed_node_continues_the_newer_totals() {
     let network = Network::new();
     let [sender, bypassed] = [1, 2].map(|number| Node::<DeltaToCumulative>::start(&network, number, ENABLED));
     sleep(SETTLE).await;
@@ -465,14 +487,14 @@ async fn bypassed_node_does_not_continue_its_totals() {
 
     *bypassed.exporter.capacity.lock() = Capacity::Blocked;
     sender.send(deltas(2));
-    sleep(12 * SECOND).await;
+    sleep(47 * SECOND).await;
     *bypassed.exporter.capacity.lock() = Capacity::Available;
     sleep(SETTLE).await;
 
     sender.send(deltas(3));
     sleep(SECOND).await;
     assert!(owned > 0);
-    assert_eq!(totals_of(5, &bypassed.output()), owned);
+    assert_eq!(totals_of(10, &bypassed.output()), owned);
 }
 
 #[tokio::test(start_paused = true)]

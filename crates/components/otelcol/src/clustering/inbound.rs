@@ -1,0 +1,222 @@
+//! Processes the requests of peers.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use bytes::Bytes;
+use cluster::{Cluster, Rejection};
+use model::Receipt;
+use model::flow::Downstream as _;
+use otlp::Telemetry;
+use tokio::sync::{mpsc, oneshot};
+
+use super::Routed;
+use super::driver::Driver;
+use super::forwarder::Instance;
+use super::header::{Envelope, Header};
+use super::links::Link;
+use super::message::{self, Forward, MessageError, MovedState as _, Record, Response};
+use super::outbox::ACK_TIMEOUT;
+
+/// The number of messages that may wait for the driver. Each peer sends one at a time.
+const MAX_INCOMING: usize = 256;
+
+/// A message of a peer that waits for its response. Dropping it rejects the peer as not clustered.
+pub(super) struct Incoming {
+    body: Bytes,
+    reply: oneshot::Sender<Response>,
+    /// The response waits until this is dropped.
+    stored: oneshot::Sender<()>,
+}
+
+/// Registers a handler that only passes messages on, because it runs on the thread that sends heartbeats.
+pub(super) fn listen(cluster: &Cluster, call: &Forward) -> mpsc::Receiver<Incoming> {
+    let (sender, incoming) = mpsc::channel(MAX_INCOMING);
+
+    cluster.calls().serve(call, move |body| {
+        let (reply, response) = oneshot::channel();
+        let (stored, is_stored) = oneshot::channel();
+        let sent = sender.try_send(Incoming { body, reply, stored });
+        let is_full = matches!(sent, Err(mpsc::error::TrySendError::Full(_)));
+
+        async move {
+            if is_full {
+                return Ok(Response::Full);
+            }
+
+            let response = response.await.map_err(|_| Rejection::not_clustered())?;
+            // A backend that is down must not block the link, which also carries state.
+            drop(tokio::time::timeout(ACK_TIMEOUT, is_stored).await);
+            Ok(response)
+        }
+    });
+    incoming
+}
+
+impl<T: Routed> Driver<T> {
+    pub(super) fn respond(&mut self, Incoming { body, reply, stored }: Incoming) {
+        // After a timeout, the peer sends the data again.
+        if reply.is_closed() {
+            return;
+        }
+        self.refresh();
+
+        let mut block = &body[..];
+        let response = match Header::read(&mut block) {
+            Ok(header) => self.handle(&header, block, stored),
+            Err(error) => Some(self.reject(error)),
+        };
+
+        if let Some(response) = response {
+            let _ = reply.send(response);
+        }
+    }
+
+    /// Returns `None` if this node does not share the component with the sender.
+    fn handle(&mut self, header: &Header<'_>, block: &[u8], stored: oneshot::Sender<()>) -> Option<Response> {
+        let is_admitted = self.mode.terms?.admits(header.terms());
+
+        match *header {
+            Header::Version1 { .. } if !is_admitted || self.mode.stop_at.is_some() => None,
+            Header::Version1 { has_bypassed } => self.handle_version_1(has_bypassed, block, stored),
+            Header::Version2(envelope) if is_admitted => self.handle_version_2(&envelope, block, stored),
+            Header::Version2(envelope) => {
+                self.links.get_mut(envelope.sender)?.record_absent();
+                self.update_ring();
+                None
+            }
+        }
+    }
+
+    fn handle_version_1(
+        &mut self,
+        has_bypassed: bool,
+        block: &[u8],
+        stored: oneshot::Sender<()>,
+    ) -> Option<Response> {
+        let records = match self.read(block) {
+            Ok(records) => records,
+            Err(response) => return Some(response),
+        };
+
+        // A probe of this version does not name its sender.
+        if records.is_empty() {
+            self.links.values_mut().for_each(Link::reconsider);
+        }
+        if has_bypassed {
+            self.shared.with_instance(|instance| instance.transform.discard_outdated());
+        }
+        self.accept(records, stored).map(|()| Response::Accepted)
+    }
+
+    fn handle_version_2(
+        &mut self,
+        envelope: &Envelope<'_>,
+        block: &[u8],
+        stored: oneshot::Sender<()>,
+    ) -> Option<Response> {
+        self.observe(envelope);
+
+        let link = self.links.get(envelope.sender);
+        let has_records = envelope.id.number > 0;
+        let is_new = has_records && !link.is_some_and(|link| envelope.id.is_covered_by(link.last_accepted));
+        let is_repeated = has_records && !is_new;
+
+        // Only an owner forwards records again. That ends, because each step leads to a node that the key prefers.
+        if !self.is_owner && !is_repeated {
+            return self.is_unsettled(envelope.sender).then_some(Response::Leaving);
+        }
+
+        if is_new || envelope.is_probe {
+            match self.read(block) {
+                Ok(records) => self.accept(records, stored)?,
+                Err(response) => return Some(response),
+            }
+        }
+        if let Some(link) = self.links.get_mut(envelope.sender).filter(|_| is_new) {
+            link.last_accepted = envelope.id;
+        }
+
+        let is_settled = envelope.ring == self.ring_hash && !self.is_unsettled(envelope.sender);
+        Some(if is_settled { Response::Accepted } else { Response::Unsettled })
+    }
+
+    /// Draws the conclusions from what a peer reports about itself.
+    fn observe(&mut self, envelope: &Envelope<'_>) {
+        let Some(link) = self.links.get_mut(envelope.sender) else { return };
+        let has_new_ring = std::mem::replace(&mut link.last_ring, envelope.ring) != envelope.ring;
+
+        if !envelope.is_leaving {
+            link.reconsider();
+        } else if link.is_in_ring() {
+            link.record_leaving();
+            self.update_ring();
+            self.refresh();
+        }
+
+        let is_waiting = self.shared.hold.lock().is_waiting();
+        if (has_new_ring && envelope.ring != self.ring_hash) || (envelope.is_late && !is_waiting) {
+            self.wait_for_peers();
+        }
+    }
+
+    fn is_unsettled(&self, peer: &str) -> bool {
+        self.shared.outbox.lock().is_unsettled(peer, self.shared.routes.load().nodes())
+    }
+
+    /// Decodes records if the component has capacity for them.
+    fn read(&self, block: &[u8]) -> Result<Vec<Record<T::Moved>>, Response> {
+        if self.shared.with_instance(Instance::has_capacity) != Some(true) {
+            return Err(Response::Full);
+        }
+        message::decompress(T::ROUTE_BY.kind(), block).map_err(|error| self.reject(error))
+    }
+
+    fn reject(&self, error: MessageError) -> Response {
+        let MessageError::Malformed(error) = error else { return Response::Full };
+
+        let component_id = &*self.shared.component_id;
+        tracing::debug!(component_id, error, "received a malformed message from a peer");
+        Response::Malformed
+    }
+
+    /// Processes records. Returns `None` if the component has stopped.
+    fn accept(&self, mut records: Vec<Record<T::Moved>>, stored: oneshot::Sender<()>) -> Option<()> {
+        let shared = &*self.shared;
+        shared.metrics.received.inc_by(records.iter().map(Record::input_items).sum::<usize>() as u64);
+
+        shared.with_instance(|instance| {
+            if T::IS_ORDERED && instance.next.is_durable(T::OUTPUT) {
+                attach(Receipt::new(move |_| drop(stored)), &mut records);
+            }
+
+            if self.has_foreign_records(&records) {
+                if T::IS_ORDERED {
+                    records = shared.dispatch(records);
+                    shared.outbox.lock().mark_late();
+                } else {
+                    shared.has_foreign_state.store(true, Relaxed);
+                }
+            }
+            shared.process(records, &instance.transform, &instance.next);
+        })
+    }
+
+    fn has_foreign_records(&self, records: &[Record<T::Moved>]) -> bool {
+        let routes = self.shared.routes.load();
+
+        records.iter().any(|record| match record {
+            Record::State(state) => routes.foreign_owner(state.key()).is_some(),
+            Record::Input(part) => routes
+                .has_foreign_items(T::ROUTE_BY, &Telemetry::from_part(T::ROUTE_BY.kind(), part.content())),
+        })
+    }
+}
+
+fn attach<S>(receipt: Receipt, records: &mut [Record<S>]) {
+    for record in records {
+        if let Record::Input(part) = record {
+            part.receipt = receipt.clone();
+        }
+    }
+    receipt.acknowledge();
+}

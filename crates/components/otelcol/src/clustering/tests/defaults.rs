@@ -1,0 +1,172 @@
+//! Tests of the nodes that share a component without a `clustering` block, and of acknowledgements.
+
+use std::sync::OnceLock;
+use std::sync::atomic::AtomicUsize;
+
+use component::Locality;
+use model::Receipt;
+
+use super::super::header::{Envelope, MessageId};
+use super::*;
+
+fn writing_to(network: &Network, number: u8, address: &str) -> Node<TailSampling> {
+    let mut footprint = Footprint::default();
+    footprint.add_address(address);
+    Node::start_with(network, number, SAMPLE_ALL, footprint)
+}
+
+/// Sends telemetry, and returns where its sender finds the result.
+fn send_tracked<T: Routed>(node: &Node<T>, telemetry: Telemetry) -> Arc<OnceLock<bool>> {
+    let result = Arc::new(OnceLock::new());
+    let reported = result.clone();
+    let receipt = Receipt::new(move |is_safe| reported.set(is_safe).unwrap());
+
+    node.send(telemetry.with_origin_and_receipt(Some(origin()), &receipt));
+    receipt.acknowledge();
+    result
+}
+
+/// Makes a node respond as release 1.3.0 does with the block. Returns the counters of requests and items.
+fn serve_version_1(cluster: &Cluster) -> Arc<[AtomicUsize; 2]> {
+    let counters = Arc::new([0, 0].map(AtomicUsize::new));
+    let counted = counters.clone();
+
+    cluster.calls().serve(&forward(), move |body: Bytes| {
+        counted[0].fetch_add(1, Relaxed);
+        let records = decompress::<Infallible>(Kind::Metrics, &body[2..]).ok().filter(|_| body[0] == 1);
+        counted[1].fetch_add(records.iter().flatten().map(Record::input_items).sum(), Relaxed);
+
+        std::future::ready(Ok(if records.is_some() { Response::Accepted } else { Response::Malformed }))
+    });
+    counters
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_nodes_of_the_same_group_share_traces() {
+    let network = Network::new();
+    let mut on_host = Footprint::default();
+    on_host.restrict(Locality::Host);
+    let nodes = [
+        writing_to(&network, 1, "http://north"),
+        writing_to(&network, 2, "http://north"),
+        writing_to(&network, 3, "http://south"),
+        Node::start_with(&network, 4, SAMPLE_ALL, on_host),
+        Node::start(&network, 5, &format!("{SAMPLE_ALL}\n{DISABLED}")),
+    ];
+    sleep(SETTLE).await;
+
+    nodes.iter().for_each(|node| node.send(spans(0..40, 1)));
+    sleep(31 * SECOND).await;
+
+    let sizes = nodes
+        .each_ref()
+        .map(|node| Vec::from_iter(node.output().iter().flat_map(Telemetry::parts).map(|part| part.items)));
+    assert_eq!(sizes[..2].concat(), [2; 40]);
+    assert_eq!(sizes[2..], [[1; 40]; 3]);
+    assert!(nodes.iter().all(|node| node.component.problem().is_none()));
+    assert_eq!(nodes.map(|node| node.component.forwards(Kind::Traces)), [true, true, false, false, false]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_starts_to_share_late_enters_the_ring_at_once() {
+    let network = Network::new();
+    let first = Node::<DeltaToCumulative>::start(&network, 1, "");
+    let mut second = Node::<DeltaToCumulative>::start(&network, 2, DISABLED);
+    sleep(200 * SECOND).await;
+
+    for settings in [ENABLED, ""] {
+        second.reload(settings);
+        sleep(SECOND).await;
+        assert_eq!((first.ring_nodes(), second.ring_nodes()), (2, 2));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn previous_release_is_in_the_ring_only_with_the_block() {
+    let network = Network::new();
+    let mut node = Node::<DeltaToCumulative>::start(&network, 1, "");
+    let older = join(&network, 2);
+    let counters = serve_version_1(&older);
+
+    node.send(deltas(1));
+    sleep(300 * SECOND).await;
+    assert_eq!((node.output_items(), node.ring_nodes(), node.component.problem()), (20, 1, None));
+    assert!(counters[0].load(Relaxed) < 15, "{counters:?}");
+    assert!(older.calls().ask(&forward(), "node-1", &version_1::<Infallible>(&[])).await.is_err());
+
+    node.reload(ENABLED);
+    sleep(SETTLE).await;
+    node.send(deltas(2));
+    sleep(SECOND).await;
+
+    let kept = totals_of(10, &node.output());
+    assert!((1..20).contains(&kept), "{kept}");
+    assert_eq!(counters[1].load(Relaxed), 20 - kept);
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_without_peers_flushes_for_a_stopping_source() {
+    let node = Node::<TailSampling>::start(&Network::new(), 1, SAMPLE_ALL);
+    sleep(SETTLE).await;
+    node.send(spans(0..5, 1));
+    node.component.release(Flush::All, &node.next);
+
+    assert_eq!((node.output_items(), node.component.forwards(Kind::Traces)), (5, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn sender_waits_for_the_owner_but_at_most_a_second() {
+    let network = Network::new();
+    let [sender, owner] = [1, 2].map(|number| Node::<DeltaToCumulative>::start(&network, number, ""));
+    sleep(SETTLE).await;
+
+    let result = send_tracked(&sender, deltas(1));
+    assert_eq!(result.get(), None);
+    sleep(SECOND / 20).await;
+    let owned = owner.output_items();
+    assert_eq!((result.get(), owned > 0), (Some(&true), true));
+
+    *owner.exporter.capacity.lock() = Capacity::Blocked;
+    let result = send_tracked(&sender, deltas(2));
+    sleep(SECOND * 9 / 10).await;
+    assert_eq!(result.get(), None);
+    sleep(SECOND / 5).await;
+    assert_eq!(result.get(), Some(&true));
+    assert_eq!(send_tracked(&sender, deltas(3)).get(), Some(&true), "later senders do not wait again");
+
+    sleep(30 * SECOND).await;
+    *owner.exporter.capacity.lock() = Capacity::Available;
+    sleep(SETTLE).await;
+    assert_eq!(totals_of(15, &owner.output()), owned);
+}
+
+#[tokio::test(start_paused = true)]
+async fn message_that_is_sent_again_is_processed_once() {
+    let network = Network::new();
+    let owner = Node::<TailSampling>::start(&network, 1, SAMPLE_ALL);
+    let sender = join(&network, 2);
+    sleep(SETTLE).await;
+
+    let terms = Terms::new(None, Footprint::default().group(false)).unwrap();
+    let records = write_records(&[Record::<Infallible>::Input(spans([1], 1).into_parts().remove(0))]);
+    for (run, number) in [(7, 1), (7, 1), (7, 2), (7, 1), (8, 1)] {
+        let id = MessageId { run, number };
+        let envelope = Envelope {
+            sender: "node-2",
+            terms,
+            id,
+            ring: 0,
+            is_probe: false,
+            is_late: false,
+            is_leaving: false,
+        };
+        let header = Header::Version2(envelope).encode();
+        assert_eq!(Header::read(&mut &header[..]), Ok(Header::Version2(envelope)));
+
+        let response = sender.calls().ask(&forward(), "node-1", &compress(&records, header).unwrap()).await;
+        assert_eq!(response, Ok(Response::Unsettled));
+    }
+
+    sleep(31 * SECOND).await;
+    assert_eq!(owner.output_items(), 3);
+}
