@@ -4,6 +4,7 @@
 
 mod arguments;
 mod destination;
+mod moved_series;
 mod ordering;
 mod post;
 pub mod sent;
@@ -35,6 +36,7 @@ use tokio::runtime::Handle;
 pub use arguments::Arguments;
 use arguments::Endpoint;
 use destination::Destination;
+use moved_series::MovedSeries;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
@@ -58,6 +60,8 @@ pub struct RemoteWrite {
     transfers: Option<Arc<Transfers<QueuedBatch>>>,
     /// Set only in a cluster.
     ordering: Option<SampleOrdering>,
+    /// Set only in a cluster.
+    moved: Option<Arc<MovedSeries>>,
 }
 
 /// The configuration of an endpoint.
@@ -111,6 +115,10 @@ impl Writer for RemoteWrite {
             cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait, targets));
         let transfers = Transfers::new(setup);
 
+        let moved =
+            cluster.as_deref().map(|cluster| MovedSeries::start(cluster, setup.id(), outputs.clone()));
+        moved.iter().for_each(|moved| moved.set_labels(&arguments.external_labels));
+
         let sent = Arc::new(SentSeries::default());
         sent.configure(arguments);
         if let Some(registry) = setup.services().get::<WriterRegistry>() {
@@ -118,8 +126,15 @@ impl Writer for RemoteWrite {
         }
 
         Ok((
-            Self { metrics, series: series.clone(), sent: sent.clone(), transfers, ordering },
-            RemoteWriteInput { series, sent, outputs },
+            Self {
+                metrics,
+                series: series.clone(),
+                sent: sent.clone(),
+                transfers,
+                ordering,
+                moved: moved.clone(),
+            },
+            RemoteWriteInput { series, sent, moved, outputs },
         ))
     }
 
@@ -193,10 +208,12 @@ impl Writer for RemoteWrite {
 
     fn update(&self, arguments: &Arguments) {
         self.sent.configure(arguments);
+        self.moved.iter().for_each(|moved| moved.set_labels(&arguments.external_labels));
     }
 
     fn tick(&self) {
         self.sent.sweep();
+        self.moved.iter().for_each(|moved| moved.sweep());
         self.series.update_gauge();
     }
 
@@ -349,6 +366,7 @@ fn config(
 struct RemoteWriteInput {
     series: Arc<ActiveSeries>,
     sent: Arc<SentSeries>,
+    moved: Option<Arc<MovedSeries>>,
     outputs: Arc<Outputs<Samples>>,
 }
 
@@ -357,12 +375,14 @@ impl Consume<Samples> for RemoteWriteInput {
         if !batch.is_exemplars_only() {
             self.series.record(&batch.layout);
             self.sent.record(&batch);
+            self.moved.iter().for_each(|moved| moved.record(&batch));
         }
         self.outputs.consume(batch);
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         self.outputs.walk((), visitor);
+        self.moved.iter().for_each(|moved| visitor.state(&**moved));
     }
 }
 
