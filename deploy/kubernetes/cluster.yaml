@@ -127,7 +127,7 @@ data:
     	}
     }
 
-    // The collector's own metrics. Each pod scrapes itself, so clustering is disabled here.
+    // The collector's own metrics. Each pod scrapes itself.
     prometheus.exporter.self "default" { }
 
     prometheus.scrape "self" {

@@ -26,7 +26,7 @@ pub struct Convert {
     /// Flags that the source program was started with: -config.expand-env, -enable-features=integrations-next
     #[arg(long, short, value_name = "FLAGS", allow_hyphen_values = true)]
     extra_args: Vec<String>,
-    /// Add a `clustering` block to each job, to distribute its targets across the cluster
+    /// Enable `clustering` in each job, to share its targets even among nodes with different labels
     #[arg(long)]
     clustering: bool,
     /// File to convert; `-` or none for standard input
@@ -39,7 +39,7 @@ impl Convert {
         let text = self.read()?;
         let mut report = Report::new(crate::registry::families());
         let mut files = self.file.as_deref().map_or_else(SourceFiles::default, SourceFiles::of);
-        let clustering = if self.clustering { Clustering::Enabled } else { Clustering::Disabled };
+        let clustering = if self.clustering { Clustering::Enabled } else { Clustering::Unspecified };
         let converted = match convert_with_files(
             &text,
             &mut files,
@@ -116,7 +116,7 @@ mod tests {
         ] {
             let file = format!("remote_write: [{{url: 'http://m', protobuf_message: {message}}}]");
             let mut report = Report::new(crate::registry::families());
-            let converted = convert::convert(&file, None, "", Clustering::Disabled, &mut report).unwrap();
+            let converted = convert::convert(&file, None, "", Clustering::Unspecified, &mut report).unwrap();
             assert_eq!(required_stability(&converted), expected, "{converted}");
         }
     }

@@ -111,7 +111,7 @@ fn errors(log: &Path) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn backlog_is_an_error_when_the_peer_stalls_until_the_deadline() {
     let fixture = Fixture::start().await;
-    let config = CONFIG.replace("clustering { enabled = true }", "");
+    let config = CONFIG.replace("enabled = true", "enabled = false");
     std::fs::write(fixture.dir.path().join("config.alloy"), config).unwrap();
 
     let (peer, seed) = fixture.start_with_backlog().await;

@@ -9,6 +9,7 @@ mod inbox;
 mod kind;
 mod lease;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use std::{collections::HashMap, sync::Arc};
 
@@ -66,6 +67,9 @@ type Weigher = Arc<dyn Fn() -> Vec<(ClaimKey, u64)> + Send + Sync>;
 /// Returns the zone of each held key of a domain, where known.
 type Locator = Arc<dyn Fn() -> Vec<(ClaimKey, Name)> + Send + Sync>;
 
+/// Returns the source of a key's data, if that is not the key itself.
+type SourceLookup = Arc<dyn Fn(ClaimKey) -> Option<u64> + Send + Sync>;
+
 /// The state shared between a domain's component and the node.
 #[derive(Default)]
 pub(crate) struct DomainChannel {
@@ -75,6 +79,9 @@ pub(crate) struct DomainChannel {
     pub(crate) handover_extension: Mutex<Duration>,
     weigher: Mutex<Option<Weigher>>,
     locator: Mutex<Option<Locator>>,
+    sources: Mutex<Option<SourceLookup>>,
+    /// See [`Claims::allow_different_keys`].
+    pub(crate) keys_may_differ: AtomicBool,
     /// The latest keys, until the node takes them.
     keys: Mutex<Option<KeySet>>,
 }
@@ -88,6 +95,11 @@ impl DomainChannel {
     /// The keys that were set since the last call, if any were.
     pub(crate) fn take_keys(&self) -> Option<KeySet> {
         self.keys.lock().take()
+    }
+
+    /// Returns the source under which the component queues the data of a key.
+    pub(crate) fn source_of(&self, key: ClaimKey) -> u64 {
+        self.sources.lock().as_ref().and_then(|lookup| lookup(key)).unwrap_or(key.0)
     }
 
     /// Returns the weights that the component reports for its held keys.
@@ -172,6 +184,18 @@ impl Claims {
     /// [`Self::set_keys`].
     pub fn set_kind(&self, kind: KeyKind) {
         *self.channel.kind.lock() = kind;
+    }
+
+    /// Declares whether nodes with the same configuration can rightly have different keys, which is then not
+    /// reported as a mismatch. It applies from the next [`Self::set_keys`].
+    pub fn allow_different_keys(&self, is_allowed: bool) {
+        self.channel.keys_may_differ.store(is_allowed, Ordering::Relaxed);
+    }
+
+    /// Sets the lookup for the keys whose data is queued under another source, so that a backlog can follow
+    /// its key. It runs in the node's task, and must not block.
+    pub fn set_sources(&self, lookup: impl Fn(ClaimKey) -> Option<u64> + Send + Sync + 'static) {
+        *self.channel.sources.lock() = Some(Arc::new(lookup));
     }
 
     /// Extends [`HANDOVER_TIMEOUT`] for every handover, until the component calls [`Handover::extend`].

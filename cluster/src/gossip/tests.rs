@@ -43,6 +43,7 @@ impl Node {
             zone: "north".into(),
             targets: Some(KeysDigest { count: 7, sum: u64::MAX }),
             internal_keys: 2,
+            uncompared_keys: 4,
             has_stalled: true,
             side: crate::membership::Side::Minority,
             is_seed: true,

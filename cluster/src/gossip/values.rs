@@ -25,6 +25,7 @@ pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
         ("load", record.load.to_string()),
         ("zone", record.zone.clone()),
         ("internal_keys", record.internal_keys.to_string()),
+        ("uncompared_keys", record.uncompared_keys.to_string()),
         ("has_stalled", record.has_stalled.to_string()),
         ("side", record.side.number().to_string()),
         ("is_seed", record.is_seed.to_string()),
@@ -66,6 +67,7 @@ pub(super) fn record(identity: Identity, state: &NodeState) -> Option<Record> {
         side: state.get("side").and_then(|side| side.parse().ok()).map(Side::from_number).unwrap_or_default(),
         is_seed: state.get("is_seed") == Some("true"),
         internal_keys: state.get("internal_keys").and_then(|keys| keys.parse().ok()).unwrap_or_default(),
+        uncompared_keys: state.get("uncompared_keys").and_then(|keys| keys.parse().ok()).unwrap_or_default(),
         policy: state.get("policy").and_then(|policy| policy.parse().ok()).unwrap_or_default(),
         backlogs: state.get("backlogs").map_or(Backlogs::Unknown, Backlogs::parse),
     })

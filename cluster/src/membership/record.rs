@@ -123,6 +123,8 @@ pub(crate) struct Record {
     pub(crate) targets: Option<KeysDigest>,
     /// How many of the discovered keys are not targets. 0 for versions that do not publish it.
     pub(crate) internal_keys: u64,
+    /// The number of further keys, which may differ between nodes and are therefore not in the digest.
+    pub(crate) uncompared_keys: u64,
     pub(crate) policy: PartitionPolicy,
     pub(crate) backlogs: Backlogs,
     /// Whether the process has stalled so recently that it may well stall again.
@@ -149,6 +151,7 @@ impl Record {
             zone: String::new(),
             targets: Some(KeysDigest::default()),
             internal_keys: 0,
+            uncompared_keys: 0,
             has_stalled: false,
             side: Side::default(),
             is_seed: false,
@@ -171,9 +174,14 @@ impl Record {
         }
     }
 
+    /// Returns the number of discovered keys.
+    pub(crate) fn keys(&self) -> Option<u64> {
+        self.targets.map(|digest| digest.count.saturating_add(self.uncompared_keys))
+    }
+
     /// Returns the number of discovered keys that are targets.
     pub(crate) fn target_keys(&self) -> Option<u64> {
-        self.targets.map(|digest| digest.count.saturating_sub(self.internal_keys))
+        self.keys().map(|keys| keys.saturating_sub(self.internal_keys))
     }
 
     /// Returns whether this record is newer than `other`, which has the same name.

@@ -5,7 +5,7 @@
 //! | `phase` | `join` |
 //! | `identity.generation`, the name conflict | `join::name_conflict` |
 //! | `state`, `ready`, `has_stalled` | `join::readiness` |
-//! | `placement`, `load`, `targets`, `internal_keys` | `keys` |
+//! | `placement`, `load`, `targets`, `internal_keys`, `uncompared_keys` | `keys` |
 //! | `side`, `is_seed` | `majority` |
 //! | `left` | `leave` |
 //! | `config_hash`, `backlogs` | The application |

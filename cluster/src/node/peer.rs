@@ -74,7 +74,7 @@ impl Peer {
             placement: record.placement,
             load: record.load,
             zone: record.zone.clone(),
-            keys: record.targets.map(|targets| targets.count),
+            keys: record.keys(),
             target_keys: record.target_keys(),
             keys_differ: observations.keys_differ,
             clock_ahead_ms: observations.clock_ahead_ms,

@@ -155,7 +155,8 @@ impl StatusReader {
         self.commands.request(KeysInput::Owners).await.unwrap_or_default()
     }
 
-    /// Like [`Self::owners`], but only for the keys that this node holds or is handing over.
+    /// Like [`Self::owners`], but only for the keys that this node holds or is handing over. Each key is
+    /// replaced with [its source](crate::Claims::set_sources).
     pub async fn local_owners(&self) -> Vec<Owner> {
         self.commands.request(KeysInput::LocalOwners).await.unwrap_or_default()
     }

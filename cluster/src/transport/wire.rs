@@ -73,6 +73,9 @@ pub(crate) struct Node {
     /// the record.
     #[prost(uint64, tag = "26")]
     pub(crate) silent_ms: u64,
+    /// The number of keys that are not in the digest.
+    #[prost(uint64, tag = "27")]
+    pub(crate) uncompared_keys: u64,
 }
 
 /// A list of [`QueueId`].
@@ -398,6 +401,7 @@ impl Node {
             zone: sanitize(&self.zone),
             targets: self.targets_digest.map(|Digest { count, sum }| KeysDigest { count, sum }),
             internal_keys: self.internal_keys,
+            uncompared_keys: self.uncompared_keys,
             has_stalled: self.has_stalled,
             side: Side::from_number(self.side),
             is_seed: self.is_seed,
@@ -429,6 +433,7 @@ impl From<&Record> for Node {
             zone: record.zone.clone(),
             targets_digest: record.targets.map(|KeysDigest { count, sum }| Digest { count, sum }),
             internal_keys: record.internal_keys,
+            uncompared_keys: record.uncompared_keys,
             has_stalled: record.has_stalled,
             side: record.side.number(),
             is_seed: record.is_seed,
@@ -475,6 +480,7 @@ mod tests {
             zone: "north".into(),
             targets_digest: Some(Digest { count: 3, sum: 1 << 63 }),
             internal_keys: 2,
+            uncompared_keys: 4,
             has_stalled: true,
             side: Side::Minority.number(),
             is_seed: true,
@@ -488,7 +494,7 @@ mod tests {
     fn record_round_trips() {
         let record = node().record().unwrap();
         assert_eq!(Node::from(&record), node());
-        assert_eq!(record.target_keys(), Some(1));
+        assert_eq!(record.target_keys(), Some(5));
         let silent = Node { targets_digest: None, backlogs: None, ..node() };
         assert_eq!(Node::from(&silent.record().unwrap()), silent);
     }

@@ -36,7 +36,7 @@ pub struct ConversionFlags {
         value_name = "FLAGS"
     )]
     config_extra_args: Option<String>,
-    /// Distribute the targets of a file in another format across the cluster
+    /// Set `enabled` of a `clustering` block in each job of a file in another format
     #[arg(long, env = "COLLECTOR_CLUSTERING", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = go_bool, value_name = "BOOL")]
     clustering: Option<bool>,
     /// Whether the node runs in a cluster. Validation copies it from the cluster's flags.
@@ -49,15 +49,15 @@ impl ConversionFlags {
     pub(super) fn check(&self) -> Result<()> {
         if self.source_format()?.is_none() && self.clustering == Some(true) {
             bail!(
-                "--clustering applies only to a file that --config.format converts; in Alloy's syntax, add \
-                 a clustering block to each scrape and start the nodes with --cluster.enabled"
+                "--clustering applies only to a file that --config.format converts; in Alloy's syntax, \
+                 nodes that start with --cluster.enabled share their targets unless a clustering block disables that"
             );
         }
         Ok(())
     }
 
-    /// Returns the deployment that the lints assume. A converted file cannot have a `clustering` block, so its
-    /// conversion reports the missing `--clustering` instead.
+    /// Returns the deployment that the lints assume. The remedies of their warnings about clusters do not apply
+    /// to a converted file.
     pub fn deployment(&self) -> Deployment {
         let is_converted = !matches!(self.source_format(), Ok(None));
         if self.is_cluster_member && !is_converted { Deployment::Cluster } else { Deployment::Unknown }
@@ -66,8 +66,8 @@ impl ConversionFlags {
     const fn clustering(&self) -> Clustering {
         match self.clustering {
             Some(true) => Clustering::Enabled,
-            None if self.is_cluster_member => Clustering::Unspecified,
-            Some(false) | None => Clustering::Disabled,
+            Some(false) => Clustering::Disabled,
+            None => Clustering::Unspecified,
         }
     }
 
@@ -215,19 +215,17 @@ mod tests {
     }
 
     #[test]
-    fn cluster_member_shares_its_targets_or_warns() {
-        for (is_cluster_member, clustering, shares, warns) in [
-            (true, None, false, true),
-            (true, Some(true), true, false),
-            (true, Some(false), false, false),
-            (false, None, false, false),
-        ] {
-            let flags = ConversionFlags { clustering, is_cluster_member, ..prometheus_flags(false) };
+    fn jobs_get_a_clustering_block_only_from_the_flag() {
+        for clustering in [None, Some(true), Some(false)] {
+            let flags = ConversionFlags { clustering, is_cluster_member: true, ..prometheus_flags(false) };
             let converter = flags.converter(Path::new("prometheus.yml"), Format::Prometheus);
             let conversion = converter.convert("scrape_configs: [{job_name: a}]").unwrap();
 
-            assert_eq!(conversion.text.contains("clustering {"), shares, "{conversion:?}");
-            assert_eq!(conversion.warnings.concat().contains("--clustering"), warns, "{conversion:?}");
+            let enabled = [true, false]
+                .into_iter()
+                .find(|value| conversion.text.contains(&format!("enabled = {value}")));
+            assert_eq!(enabled, clustering, "{conversion:?}");
+            assert!(!conversion.warnings.concat().contains("cluster"), "{conversion:?}");
         }
     }
 

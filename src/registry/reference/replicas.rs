@@ -19,11 +19,11 @@ fn behavior(replicas: Replicas) -> String {
     let text = match replicas {
         Replicas::Local => "Each node runs an independent instance, for its own host and its own pipelines.",
         Replicas::Exports(_) => {
-            "Each node exports the targets. If they are the same on all nodes, enable `clustering` in the \
-             component that reads them."
+            "Each node exports the targets. The component that reads them shares those that are the same on \
+             several nodes."
         }
         Replicas::Clustered(_) => {
-            "The nodes share the work if `clustering` is enabled. Otherwise, each node reads the whole input."
+            "The nodes share the work, unless their inputs, labels or destinations differ."
         }
         Replicas::Unshared(_) => "The nodes cannot share the work, so each node needs its own input.",
         Replicas::Combined => {

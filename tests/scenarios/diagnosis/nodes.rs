@@ -29,6 +29,7 @@ prometheus.scrape "unshared" {
 	forward_to      = [prometheus.remote_write.out.receiver]
 	scrape_interval = "2s"
 	scrape_timeout  = "2s"
+	clustering { enabled = false }
 }
 prometheus.remote_write "out" {
 	external_labels = { node = "any" }

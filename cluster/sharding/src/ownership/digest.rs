@@ -54,10 +54,26 @@ impl DomainDigest {
 }
 
 impl Ownership {
-    /// Returns the digest of the keys that this node has discovered in all domains.
+    /// Sets whether nodes with the same configuration are expected to discover the same keys in a known
+    /// domain, which is the default.
+    pub fn set_compared(&mut self, domain: &str, is_compared: bool) {
+        if let Some(domain) = self.domains.get_mut(domain) {
+            domain.is_compared = is_compared;
+        }
+    }
+
+    /// Returns the digest of the keys that this node has discovered in the compared domains.
     #[must_use]
     pub fn keys_digest(&self) -> KeysDigest {
-        self.domains.values().fold(KeysDigest::default(), |sum, domain| sum.combine(domain.digest.keys))
+        let compared = self.domains.values().filter(|domain| domain.is_compared);
+        compared.fold(KeysDigest::default(), |sum, domain| sum.combine(domain.digest.keys))
+    }
+
+    /// Returns the number of keys that this node has discovered in the other domains.
+    #[must_use]
+    pub fn uncompared_keys(&self) -> u64 {
+        let uncompared = self.domains.values().filter(|domain| !domain.is_compared);
+        uncompared.map(|domain| domain.digest.keys.count).sum()
     }
 }
 

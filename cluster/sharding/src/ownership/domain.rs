@@ -47,6 +47,8 @@ pub(super) struct Domain {
     pub(super) digest: DomainDigest,
     /// Whether the slots that a handover skips count as missed scrapes.
     pub(super) is_scheduled: bool,
+    /// Whether nodes with the same configuration are expected to discover the same keys.
+    pub(super) is_compared: bool,
     /// The keys that have an entry and are not discovered, each with the end of its retention (monotonic ms).
     undiscovered: BTreeMap<u64, u64>,
 }
@@ -60,6 +62,7 @@ impl Domain {
             pending_keys: BTreeSet::new(),
             delayed: BTreeSet::new(),
             is_scheduled: true,
+            is_compared: true,
             undiscovered: BTreeMap::new(),
         }
     }

@@ -94,9 +94,10 @@ impl Ownership {
     }
 
     /// Returns the keys that this node holds and that a peer has reported as undiscovered, each with the
-    /// peer's name. This visits every key.
+    /// peer's name. This visits every key of the compared domains.
     pub fn keys_missing_on_peers(&self) -> impl Iterator<Item = (&Name, u64)> {
-        let entries = self.domains.values().flat_map(|domain| &domain.keys);
+        let entries =
+            self.domains.values().filter(|domain| domain.is_compared).flat_map(|domain| &domain.keys);
         let held = entries.filter(|(_, entry)| matches!(entry.token, TokenState::Held(_)));
         let missing = held.flat_map(move |(key, entry)| {
             entry.undiscovered_by.iter().filter_map(move |peer| Some((&self.peers.get(*peer)?.name, *key)))

@@ -74,6 +74,7 @@ fn record(name: &str, generation: u64, counter: u64) -> Record {
         zone: String::new(),
         targets: None,
         internal_keys: 0,
+        uncompared_keys: 0,
         has_stalled: false,
         side: crate::membership::Side::Undecided,
         is_seed: false,

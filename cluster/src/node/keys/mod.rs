@@ -49,12 +49,16 @@ impl Keys {
                 }
             }
             KeysInput::Owners(reply) => drop(reply.send(self.leases.machine().owners().collect())),
-            KeysInput::LocalOwners(reply) => drop(reply.send(self.leases.machine().local_owners().collect())),
+            KeysInput::LocalOwners(reply) => {
+                let owners = self.leases.machine().local_owners();
+                drop(reply.send(owners.map(|owner| self.leases.by_source(owner)).collect()))
+            }
             KeysInput::LocalKeys { domain, reply } => {
                 drop(reply.send(self.leases.machine().local_keys(&domain)))
             }
             KeysInput::NextOwners(reply) => {
-                drop(reply.send(next_owner::next_owners(self.leases.machine().owners())))
+                let owners = self.leases.machine().owners();
+                drop(reply.send(next_owner::next_owners(owners.map(|owner| self.leases.by_source(owner)))))
             }
             KeysInput::OwnersOf { keys, reply } => {
                 let owners = keys.iter().map(|(domain, key)| self.leases.machine().find_owner(domain, *key));
@@ -70,7 +74,7 @@ impl Keys {
 
     pub(super) fn poll(&mut self, cx: &mut Context) {
         self.leases.flush(cx);
-        self.target_sets.publish(cx, self.leases.machine().keys_digest(), || self.leases.internal_keys());
+        self.target_sets.publish(cx, self.leases.machine(), || self.leases.internal_keys());
     }
 
     pub(super) fn tick(&mut self, cx: &mut Context) {

@@ -100,13 +100,19 @@ impl TargetSets {
     pub(super) fn publish(
         &mut self,
         cx: &mut Context,
-        keys: KeysDigest,
+        machine: &Ownership,
         internal_keys: impl FnOnce() -> u64,
     ) {
-        if cx.me().targets != Some(keys) && self.published.is_none_or(|at| cx.now - at >= PUBLISH_INTERVAL) {
+        let keys = (Some(machine.keys_digest()), machine.uncompared_keys());
+        let is_changed = (cx.me().targets, cx.me().uncompared_keys) != keys;
+
+        if is_changed && self.published.is_none_or(|at| cx.now - at >= PUBLISH_INTERVAL) {
             self.published = Some(cx.now);
             let internal_keys = internal_keys();
-            cx.change_record(|record| (record.targets, record.internal_keys) = (Some(keys), internal_keys));
+            cx.change_record(|record| {
+                (record.targets, record.uncompared_keys) = keys;
+                record.internal_keys = internal_keys;
+            });
         }
     }
 

@@ -13,7 +13,7 @@ use std::time::Duration;
 use cluster::{Cluster, IncompleteCause, IncompleteDiscovery, Json, Obstacle, Peer, PeerCall, State};
 use component::HealthState;
 use futures_util::future::join_all;
-use runtime::{Controller, MissingBlock};
+use runtime::{Controller, MissingBlock, PendingDiscovery};
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, timeout};
@@ -181,9 +181,9 @@ impl Admission {
                     Vec::new()
                 }
             };
-            let is_complete = self.incomplete().is_empty() && missing_blocks().is_empty();
+            let is_complete = self.awaited().is_empty() && missing_blocks().is_empty();
             let is_converged = is_complete && self.controller.is_converged().await;
-            let incomplete = self.incomplete();
+            let incomplete = self.awaited();
             let missing = missing_blocks();
 
             let blocker = self.controller.readiness_blocker().map(|(id, _)| id);
@@ -266,13 +266,23 @@ impl Admission {
 
     /// Everything that keeps the clustered components from knowing all their targets.
     fn incomplete(&self) -> Vec<IncompleteDiscovery> {
+        self.incomplete_among(|_| true)
+    }
+
+    /// The part of [`Self::incomplete`] that a starting node waits for. Without a `clustering` block, it may
+    /// have targets that no peer scrapes, so it waits only for the first attempt of a discovery.
+    fn awaited(&self) -> Vec<IncompleteDiscovery> {
+        self.incomplete_among(|pending| pending.is_required || pending.health.state == HealthState::Unknown)
+    }
+
+    fn incomplete_among(&self, is_included: fn(&PendingDiscovery) -> bool) -> Vec<IncompleteDiscovery> {
         let cause = |health: component::Health| match health.state {
             HealthState::Unhealthy | HealthState::Exited => IncompleteCause::Failed(health.message),
             HealthState::Unknown | HealthState::Healthy => IncompleteCause::Pending,
         };
         // A module or a secret that has not loaded yet can hide discovery components.
         let blocker = self.controller.readiness_blocker().map(|(id, health)| (id, health, 0));
-        let pending = self.controller.pending_discoveries().into_iter();
+        let pending = self.controller.pending_discoveries().into_iter().filter(is_included);
         let components = blocker
             .into_iter()
             .chain(pending.map(|discovery| (discovery.id, discovery.health, discovery.target_count)));

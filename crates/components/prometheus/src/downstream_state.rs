@@ -63,6 +63,12 @@ pub(crate) fn import(sink: &dyn Consume<Samples>, source: SourceId, state: Optio
     (!engine_state.is_empty()).then(|| combined.slice_ref(engine_state))
 }
 
+/// Returns the engine's part of `state`, without passing anything on.
+pub(crate) fn engine_part(state: &[u8]) -> &[u8] {
+    let combined = decode(state).filter(|_| state.first() == Some(&VERSION));
+    combined.map_or(state, |(_, engine_state)| engine_state)
+}
+
 fn encode(states: &[(String, Vec<u8>)], engine_state: &[u8]) -> Bytes {
     let mut out = vec![VERSION];
     out.put_u32(states.len() as u32);

@@ -81,13 +81,14 @@ mod testing;
 
 pub use engine::{
     AdmissionRecord, AdmissionStore, Dependencies, DropReason, DroppedTarget, Engine, JobInspector,
-    JobMetrics, JobOverview, LocalTargets, Metrics, PoolTargets, Registration, ReleasedState,
+    JobMetrics, JobOverview, KeyIndex, LocalTargets, Metrics, PoolTargets, Registration, ReleasedState,
     ResponseExcerpt, StopReason, Summaries, SyncResult, TargetKeys, TargetList, TargetRegistry, TargetSource,
     TargetStub, omitted_targets,
 };
 pub use fetch::{ContentTypeError, FailureKind};
 pub use identity::{
-    KeyAlias, KeyHint, KeyLabels, redact_label, redact_labels, redact_value, redacted_url, url,
+    KeyAlias, KeyHint, KeyLabels, KeyScope, KeyScopes, TargetLocation, redact_label, redact_labels,
+    redact_value, redacted_url, url,
 };
 pub use series::{Inventory, declared_types};
 pub use settings::{

@@ -1,6 +1,6 @@
 //! What keeps the results of a component apart from those of the same component on another node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -29,6 +29,9 @@ pub enum Locality {
 pub struct Footprint {
     hashes: BTreeSet<u64>,
     locality: Locality,
+    /// The footprints of the embedded exporters that the component refers to, by ID. Each applies only to the
+    /// targets of its exporter.
+    exporters: BTreeMap<Arc<str>, Arc<Footprint>>,
 }
 
 /// Identifies the nodes that share a component's work. All releases must compute the same.
@@ -62,6 +65,24 @@ impl Footprint {
     pub fn merge(&mut self, other: &Self) {
         self.hashes.extend(&other.hashes);
         self.restrict(other.locality);
+        self.merge_exporters(other);
+    }
+
+    /// Adds only the embedded exporters of another footprint.
+    pub fn merge_exporters(&mut self, other: &Self) {
+        self.exporters.extend(other.exporters.clone());
+    }
+
+    /// Records that this is the complete footprint of the embedded exporter `id`.
+    pub fn describe_exporter(&mut self, id: Arc<str>) {
+        let own = Self { exporters: BTreeMap::new(), ..self.clone() };
+        self.exporters.insert(id, Arc::new(own));
+    }
+
+    /// Returns the footprint of an embedded exporter that the component refers to.
+    #[must_use]
+    pub fn of_exporter(&self, id: &str) -> Option<&Self> {
+        self.exporters.get(id).map(Arc::as_ref)
     }
 
     /// Returns the group of this node, or `None` if it must do the work alone. `is_on_one_host` specifies

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use component::{Health, HealthState};
+use component::{Health, HealthState, Replicas};
 use syntax::{Statement, Value};
 
 use crate::graph::{Graph, Node};
@@ -17,9 +17,12 @@ pub struct PendingDiscovery {
     pub health: Health,
     /// The number of targets that it exports nevertheless.
     pub target_count: usize,
+    /// Whether a component with `clustering` enabled needs it. Otherwise, other nodes may have no use for
+    /// this node's result, and a failure may be particular to this node's host.
+    pub is_required: bool,
 }
 
-/// Returns the pending discoveries that a clustered component refers to, directly or through other blocks.
+/// Returns the pending discoveries that a component which shares work refers to, directly or through other blocks.
 pub(crate) fn pending(graph: &Graph) -> Vec<PendingDiscovery> {
     // The check for clustering copies targets, and this function is polled.
     let is_pending = |node: &Node| is_discovery(node) && node.live.health().state != HealthState::Healthy;
@@ -27,22 +30,28 @@ pub(crate) fn pending(graph: &Graph) -> Vec<PendingDiscovery> {
         return Vec::new();
     }
 
+    let required: HashSet<&str> = needed_by_cluster(graph).iter().map(|node| &*node.id).collect();
     let describe = |node: &Node| PendingDiscovery {
+        is_required: required.contains(&*node.id),
         id: node.id.to_string(),
         health: node.live.health(),
         target_count: target_count(node),
     };
-    needed_by_cluster(graph).into_iter().filter(|node| is_pending(node)).map(describe).collect()
+    needed_by(graph, shares_work).into_iter().filter(|node| is_pending(node)).map(describe).collect()
 }
 
 /// Returns the clustered components and the blocks that they refer to, in evaluation order.
 pub(crate) fn needed_by_cluster(graph: &Graph) -> Vec<&Node> {
+    needed_by(graph, is_clustered)
+}
+
+fn needed_by(graph: &Graph, is_selected: fn(&Node) -> bool) -> Vec<&Node> {
     let mut referenced: HashSet<&str> = HashSet::new();
     let mut needed = Vec::new();
 
     // In reverse evaluation order, each node comes before its dependencies.
     for node in graph.nodes().iter().rev() {
-        if referenced.contains(&*node.id) || is_clustered(node) {
+        if referenced.contains(&*node.id) || is_selected(node) {
             referenced.extend(node.dependencies.iter().map(|dependency| &*dependency.id));
             needed.push(&**node);
         }
@@ -52,7 +61,7 @@ pub(crate) fn needed_by_cluster(graph: &Graph) -> Vec<&Node> {
     needed
 }
 
-/// Returns the clustered components among `sources` and those that depend on them.
+/// Returns the components that share work, among `sources` and those that depend on them.
 pub(crate) fn clustered_dependents(graph: &Graph, sources: &[&str]) -> BTreeSet<String> {
     let mut affected: HashSet<&str> = sources.iter().copied().collect();
     let mut clustered = BTreeSet::new();
@@ -62,7 +71,7 @@ pub(crate) fn clustered_dependents(graph: &Graph, sources: &[&str]) -> BTreeSet<
         if node.dependencies.iter().any(|dependency| affected.contains(&*dependency.id)) {
             affected.insert(&node.id);
         }
-        if affected.contains(&*node.id) && is_clustered(node) {
+        if affected.contains(&*node.id) && shares_work(node) {
             clustered.insert(node.id.to_string());
         }
     }
@@ -78,13 +87,25 @@ fn is_discovery(node: &Node) -> bool {
     }
 }
 
-/// Whether the node shares its targets with the cluster. A `foreach` always counts, because its components
-/// do not exist until its collection is known.
+/// Whether the node is clustered, or is a source that may share its targets without a `clustering` block.
+fn shares_work(node: &Node) -> bool {
+    let is_source = matches!(node.kind, Kind::Component(registration)
+        if matches!(registration.replicas, Replicas::Clustered(_)));
+
+    is_source && !has_clustering_block(node) || is_clustered(node)
+}
+
+fn has_clustering_block(node: &Node) -> bool {
+    node.block.body.blocks().any(|block| block.full_name() == "clustering")
+}
+
+/// Whether the node enables `clustering`. A `foreach` always counts, because its components do not exist until
+/// its collection is known.
 fn is_clustered(node: &Node) -> bool {
     match node.kind {
         Kind::Foreach => true,
         // The syntax tree is checked first, because converting arguments copies their targets.
-        Kind::Component(_) if node.block.body.blocks().any(|block| block.full_name() == "clustering") => {
+        Kind::Component(_) if has_clustering_block(node) => {
             node.live.arguments().is_none_or(|arguments| enables_clustering(&arguments.to_body()))
         }
         _ => false,

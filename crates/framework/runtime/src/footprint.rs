@@ -38,11 +38,31 @@ pub(crate) fn derive(
             {
                 collector.footprint.restrict(Locality::Host);
             }
+
+            for dependency in node.dependencies.iter().filter_map(|dependency| graph.get(&dependency.id)) {
+                collector.footprint.merge_exporters(&dependency.live.footprint().get());
+            }
+            if registration.name.starts_with("prometheus.exporter.") {
+                if registration.replicas == Replicas::Local {
+                    collector.footprint.restrict(Locality::Host);
+                }
+                collector.footprint.describe_exporter(node.id.clone());
+            }
         }
         Kind::Argument | Kind::Export => collector.body(&node.block.body, node.kind.schema(), None),
         Kind::Setting(_) | Kind::Custom | Kind::Import(_) | Kind::Foreach => {}
     }
     collector.footprint
+}
+
+/// Whether a value may be an address of the own host, or is a list with such an address.
+fn has_own_host(address: &Value) -> bool {
+    match address {
+        Value::Secret(address) => may_be_own_host(address.expose()),
+        Value::OptionalSecret(address) => may_be_own_host(address.expose()),
+        Value::String(address) => may_be_own_host(address),
+        other => other.as_array().is_some_and(|addresses| addresses.iter().any(has_own_host)),
+    }
 }
 
 struct Collector<'a> {
@@ -112,7 +132,7 @@ impl Collector<'_> {
     /// Whether an argument is an address of the own host, which is also the default.
     fn is_own_host(&self, argument: &str) -> bool {
         let address = self.node.block.body.attribute(argument);
-        address.is_none_or(|address| self.eval(&address.value).as_str().is_some_and(may_be_own_host))
+        address.is_none_or(|address| has_own_host(&self.eval(&address.value)))
     }
 
     fn eval(&self, expr: &Expr) -> Value {

@@ -6,7 +6,7 @@ use syntax::ast::{Block, Body, Expr, ExprKind};
 use crate::warning;
 
 /// The label by which a receiver deduplicates the replicas of a pair.
-pub(crate) const REPLICA_LABEL: &str = "__replica__";
+const REPLICA_LABEL: &str = "__replica__";
 /// The endings of the environment variables that usually name the node, apart from `HOSTNAME`.
 const NODE_VARIABLE_SUFFIXES: [&str; 3] = ["NODE_NAME", "POD_IP", "POD_NAME"];
 

@@ -93,15 +93,14 @@ impl Format {
     }
 }
 
-/// Whether the converted scrape jobs are distributed over a cluster.
+/// The `clustering` block that the converted scrape jobs get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Clustering {
-    /// Every job that scrapes metrics gets a `clustering` block.
+    /// `enabled = true`.
     Enabled,
-    /// The jobs are converted as they are.
+    /// `enabled = false`.
     Disabled,
-    /// Like `Disabled`, for a cluster member whose user has made no choice. The report warns that every node
-    /// scrapes every target.
+    /// None, so that the nodes of a cluster share the targets wherever that is safe.
     Unspecified,
 }
 
@@ -167,22 +166,16 @@ pub fn convert_with_files(
     }
 }
 
-/// Adds the requested `clustering` blocks, and warns if the choice does not suit the file.
+/// Adds the requested `clustering` blocks.
 fn apply_clustering(node: &mut Node, format: Format, clustering: Clustering, report: &mut Report) {
-    let share_jobs = |node: &mut Node| match format.jobs_path() {
-        [] => 0,
-        path => prometheus::enable_clustering(node, path),
+    let is_enabled = clustering == Clustering::Enabled;
+    let jobs = match (format.jobs_path(), clustering) {
+        ([], _) | (_, Clustering::Unspecified) => 0,
+        (path, _) => prometheus::add_clustering(node, path, is_enabled),
     };
 
-    if clustering == Clustering::Enabled && share_jobs(node) == 0 {
+    if is_enabled && jobs == 0 {
         report.warn("--clustering has no effect: the file has no job that scrapes metrics");
-    }
-
-    if clustering == Clustering::Unspecified && share_jobs(&mut node.clone()) > 0 {
-        report.warn(
-            "every node of the cluster scrapes all targets of this file; add --clustering to share them, or \
-             --clustering=false if they are local to each node",
-        );
     }
 }
 

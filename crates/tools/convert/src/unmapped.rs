@@ -286,7 +286,7 @@ const OTELCOL_COMPONENTS: &[Entry] = &[
     (
         "receivers prometheus",
         &["target_allocator"],
-        Reject("write the jobs into config, and distribute their targets with --clustering"),
+        Reject("write the jobs into config; the nodes of a cluster share their targets"),
     ),
     (
         "receivers prometheus",

@@ -10,6 +10,7 @@ mod impaired_node;
 mod late_return;
 mod rollouts;
 mod seeds;
+mod sharing;
 mod target_moves;
 mod testbed;
 mod virtual_time;

@@ -1,7 +1,11 @@
 //! Executes the decisions of the ownership machine: opens and closes leases, notifies components and collects
 //! their handover state. The driver delivers the machine's messages and views.
 
-use std::{collections::HashMap, sync::Arc, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -11,6 +15,7 @@ use super::{
     lease_set::LeaseSet,
 };
 use crate::{
+    ClaimKey,
     claims::{
         ClaimId, DomainChannel, HANDOVER_TIMEOUT, Handover, HandoverId, HandoverProgress, KeyKind, Lease,
         NodeLease, NodeSender, Request, StartEvent, StopCause, StopEvent,
@@ -23,7 +28,8 @@ use crate::{
         placement_job::{LoadSnapshot, PlacementSnapshot},
     },
     ownership::{
-        Action, Counters, Envelope, KeySpec, Name, Now, Ownership, Settings, Start, StopReason, Stopped, View,
+        Action, Counters, Envelope, KeySpec, Name, Now, Owner, Ownership, Settings, Start, StopReason,
+        Stopped, View,
     },
     placement::Table,
     slots::SlotNumber,
@@ -112,6 +118,15 @@ impl KeyLeases {
     pub(super) fn internal_keys(&self) -> u64 {
         let domains = self.domains.values().filter(|domain| !domain.channel.kind().is_target());
         domains.map(|domain| domain.leases.discovered().len() as u64).sum()
+    }
+
+    /// Replaces a key with the source under which its data is queued.
+    pub(super) fn by_source(&self, owner: Owner) -> Owner {
+        let domain = self.domains.get(&owner.domain);
+        Owner {
+            key: domain.map_or(owner.key, |domain| domain.channel.source_of(ClaimKey(owner.key))),
+            ..owner
+        }
     }
 
     fn kind(&self, name: &Name) -> KeyKind {
@@ -210,6 +225,12 @@ impl KeyLeases {
     fn apply_kind(&mut self, name: &Name) {
         let is_scheduled = self.kind(name).is_scheduled();
         self.machine.set_scheduled(name, is_scheduled);
+
+        let may_differ = self
+            .domains
+            .get(name)
+            .is_some_and(|domain| domain.channel.keys_may_differ.load(Ordering::Relaxed));
+        self.machine.set_compared(name, !may_differ);
     }
 
     /// Records a component's handover state. [`Self::flush`] passes it to the machine.

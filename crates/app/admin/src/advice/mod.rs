@@ -13,8 +13,9 @@ pub(crate) const DEAD_END: &str = "The data of a source ends at this component, 
      this is intended, add the comment // collector:allow-no-output inside the component's block.";
 
 /// The advice for a scrape that several nodes send alike.
-pub(crate) const DUPLICATE_SCRAPE: &str = "Add clustering { enabled = true } to the component. If the target \
-     is local to each node, give it an instance label that names the node instead.";
+pub(crate) const DUPLICATE_SCRAPE: &str = "If the target is local to each node, give it an instance label that \
+     names the node. Otherwise, add clustering { enabled = true } to the component: the nodes do not share it \
+     because of a local address, enabled = false, or a variable in the pipeline that differs between them.";
 
 /// The advice for a scrape that exceeds a limit such as `sample_limit`.
 pub(crate) const SCRAPE_LIMIT: &str =

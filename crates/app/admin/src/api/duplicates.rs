@@ -1,4 +1,4 @@
-//! Detects scrapes without clustering whose series several nodes send alike.
+//! Detects scrapes whose series several nodes send alike, because the nodes do not share their targets.
 //!
 //! Each node compares a few targets with the next node by name, so the cost does not grow with the cluster.
 
@@ -9,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use cluster::PeerCall;
 use model::labels::hash_pairs;
 use parking_lot::Mutex;
+use scrape::{KeyScope, Target};
 
 use crate::api::diagnosis::job::{Job, TargetRef};
 use crate::api::diagnosis::pipeline::PipelineBuilder;
@@ -94,10 +95,8 @@ async fn compare(api: Api) -> Result<BTreeMap<String, String>, String> {
     for ((component, target), remote) in components.into_iter().zip(targets).zip(remote) {
         if !remote.is_empty() && fingerprints(&api, &target).is_some_and(|local| !local.is_disjoint(&remote))
         {
-            let description = format!(
-                "clustering is not enabled, so {} and {peer} both send {} with the same labels",
-                api.name, target.url
-            );
+            let description =
+                format!("{} and {peer} both send {} with the same labels", api.name, target.url);
             found.insert(component, description);
         }
     }
@@ -111,17 +110,24 @@ fn next_node(api: &Api) -> Option<String> {
     others.min_by_key(|name| (**name < *api.name, *name)).map(str::to_owned)
 }
 
-/// Returns some targets of each component without clustering, with the ID of that component.
+/// Returns some targets of each component that another node may scrape too, with the ID of that component.
 fn sample(api: &Api) -> Vec<(String, TargetRef)> {
     let components = api.controller.components();
     let mut sample: Vec<(String, TargetRef)> = Vec::new();
 
-    for pool in api.targets.pools().iter().filter(|pool| !pool.is_shared) {
+    for pool in api.targets.pools() {
         let Some(Job { component, .. }) = Job::of_pool(&components, &pool.pool) else { continue };
         let sampled = sample.iter().filter(|(id, _)| *id == component.id).count();
 
-        let targets = pool.targets.iter().take(MAX_TARGETS - sampled);
-        sample.extend(targets.map(|target| (component.id.clone(), TargetRef::new(&pool.pool, target))));
+        let has_one_owner = |target: &Target| pool.is_shared && target.scope == KeyScope::Cluster;
+        let targets = pool.targets.iter().filter(|target| !has_one_owner(target) && target.status().owned);
+
+        // The key depends on the node's sharing group, and the source does not.
+        let reference =
+            |target: &Target| TargetRef { key: target.source(), ..TargetRef::new(&pool.pool, target) };
+        sample.extend(
+            targets.take(MAX_TARGETS - sampled).map(|target| (component.id.clone(), reference(target))),
+        );
     }
     sample
 }

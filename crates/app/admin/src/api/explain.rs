@@ -338,7 +338,7 @@ fn find_owner_target<'a>(target: &Value, owners: &[&'a View]) -> Option<&'a Valu
 fn scrape_schedule(api: &Api, pool: &str, target: &Target) -> Schedule {
     let interval_ms = u64::try_from(target.interval.as_millis()).unwrap_or(u64::MAX).max(1);
     let name = match &api.cluster {
-        Some(cluster) if api.targets.is_shared(pool) => cluster.name(),
+        Some(cluster) if api.targets.is_shared(pool) && !target.is_local() => cluster.name(),
         _ => &*api.name,
     };
     let phase_ms = cluster::slots::phase(name, target.claim_key(), interval_ms);

@@ -80,13 +80,13 @@ fn local_stats(api: &Api, zone: &str) -> NodeStats {
     };
     for pool in api.targets.pools() {
         if pool.is_shared {
-            stats.discovered += pool.known.len() as u64;
+            stats.discovered += pool.known.len().saturating_sub(pool.known.keys().local().len()) as u64;
         }
 
         let targets = pool.targets.iter().map(|target| (target, target.status()));
         for (target, status) in targets.filter(|(_, status)| status.owned) {
             stats.targets += 1;
-            stats.shared += u64::from(pool.is_shared);
+            stats.shared += u64::from(pool.shares(target));
             stats.down += u64::from(status.health == Health::Down);
             stats.in_other_zones +=
                 u64::from(!zone.is_empty() && target.zone().is_some_and(|target_zone| target_zone != zone));

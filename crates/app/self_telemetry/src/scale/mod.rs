@@ -128,7 +128,7 @@ impl Node {
         targets.known = counted.clone().map(|pool| pool.known).sum();
         let mut memory = 0;
 
-        for target in counted.flat_map(|pool| pool.targets.iter()) {
+        for target in counted.flat_map(|pool| pool.targets.iter()).filter(|target| !target.is_local()) {
             let status = target.status();
             targets.counted += usize::from(status.owned || status.is_releasing);
             let per_scrape = status.load_samples() as f64;

@@ -18,7 +18,7 @@ use std::time::Instant;
 pub use arguments::Arguments;
 use collectors::{COLLECTORS, Collector};
 use component::exporter::{Exporter, Families, Kind, Scrape, build_info};
-use component::{BuildError, ClassifiedError, ErrorKind, Setup};
+use component::{BuildError, ClassifiedError, ErrorKind, Footprint, Setup};
 use connection::Connection;
 use custom::{CustomQueries, DatabaseKind};
 use net::Dialer;
@@ -54,6 +54,13 @@ struct SourceContext {
 impl Exporter for Postgres {
     const NAME: &'static str = "prometheus.exporter.postgres";
     type Arguments = Arguments;
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        // With several servers, the label `instance` names none of them.
+        for source in arguments.sources().unwrap_or_default() {
+            footprint.add("server", source.instance());
+        }
+    }
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let files = service_files();

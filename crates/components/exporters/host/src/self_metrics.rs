@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use component::exporter::{Exports, SelfMetrics, TEXT, not_found, reply, self_metrics, target};
 use component::{
-    BuildError, Component, ComponentHttp, Context, Event, HttpReply, HttpRequest, RunError, Setup,
+    BuildError, Component, ComponentHttp, Context, Event, Footprint, HttpReply, HttpRequest, Locality,
+    RunError, Setup,
 };
 use futures_util::future::BoxFuture;
 use http::StatusCode;
@@ -21,6 +22,10 @@ impl Component for ExporterSelf {
     const NAME: &'static str = "prometheus.exporter.self";
     type Arguments = Arguments;
     type Exports = Exports;
+
+    fn declare_footprint(_: &Arguments, footprint: &mut Footprint) {
+        footprint.restrict(Locality::Node);
+    }
 
     fn build(_: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let metrics = self_metrics(setup)?;

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::exporter::{Exporter, Families, Scrape};
-use component::{BuildError, ClassifiedError, Setup};
+use component::{BuildError, ClassifiedError, Footprint, Locality, Setup};
 use line::Dialects;
 use mapping::Mappings;
 use parking_lot::Mutex;
@@ -147,6 +147,10 @@ impl State {
 impl Exporter for Statsd {
     const NAME: &'static str = "prometheus.exporter.statsd";
     type Arguments = Arguments;
+
+    fn declare_footprint(_: &Arguments, footprint: &mut Footprint) {
+        footprint.restrict(Locality::Node);
+    }
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let path = &arguments.mapping_config_path;

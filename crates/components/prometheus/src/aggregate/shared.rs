@@ -1,12 +1,11 @@
 //! The state that the run loop shares with senders and peers, and the component's input.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
 
 use aggregate::{Aggregator, KeySharing, PeerProcess};
 use arc_swap::ArcSwap;
-use cluster::{Clock, Cluster, Peer, State, domain_without_rank};
+use cluster::{Clock, Cluster, Peer, State};
 use component::Fanout;
 use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
 use model::source_state::{SourceId, SourceState, StateRole};
@@ -89,13 +88,9 @@ impl Shared {
         hashes.next().is_some_and(|first| hashes.any(|hash| hash != first))
     }
 
-    /// Returns whether several scrape components have a key.
+    /// Returns whether the targets of a source can move separately.
     fn sharing_of(&self, key: u64) -> KeySharing {
-        // Each replica of a component registers itself, but has its own sources.
-        let ids = self.targets.ids_with_key(key);
-        let components: BTreeSet<&str> = ids.iter().map(|id| domain_without_rank(id)).collect();
-
-        if components.len() > 1 { KeySharing::Shared } else { KeySharing::Exclusive }
+        if self.targets.keys_with_source(key) > 1 { KeySharing::Shared } else { KeySharing::Exclusive }
     }
 }
 

@@ -37,7 +37,8 @@ pub struct Arguments {
     /// Selects monitors by their labels.
     #[syntax(block)]
     pub selector: Selector,
-    /// Distributes the targets across the nodes of the cluster.
+    /// Overrides how the nodes of a cluster share the targets. Without it, they share those that they would
+    /// send with the same labels to the same destination, except for targets on their own host.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// A relabeling rule for all targets, applied before the monitors' own rules.

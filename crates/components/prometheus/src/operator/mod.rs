@@ -424,10 +424,12 @@ impl<K: MonitorKind> Operator<K> {
         let failures: Vec<String> = errors.iter().map(ToString::to_string).collect();
         let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
         self.failure_log.update(setup.id(), &failures.join("; "));
-        let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
+        // Without the block, this node may have targets that no peer scrapes, so a failure must not delay it.
+        let is_awaited =
+            self.arguments.clustering.as_ref().map_or(failures.is_empty(), |block| block.enabled);
         let is_complete = self.is_synced && failures.is_empty() && !self.discoveries.is_loading();
         match &self.discovery {
-            Some(status) if is_complete || !is_clustered => status.complete(),
+            Some(status) if is_complete || !is_awaited => status.complete(),
             Some(status) => status.incomplete(&failures, self.jobs.values().map(RunningJob::targets).sum()),
             None => {}
         }

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use ::scrape::{JobMetrics, Metrics};
 use component::{
-    BuildError, ClassifiedError, HealthCause, HealthState, InstanceControl, Services, Setup, Stop, Targets,
+    BuildError, ClassifiedError, Footprint, HealthCause, HealthState, InstanceControl, Services, Setup, Stop,
+    Targets,
 };
 use model::LabelsList;
 use model::labels::MappedList;
@@ -36,6 +37,8 @@ pub(super) struct ScrapeInstance {
     control: InstanceControl,
     task: JoinHandle<Result<(), component::RunError>>,
     arguments: scrape::Arguments,
+    /// The instance reads the component's footprint when it gets an update.
+    footprint: Footprint,
     updated_at: Instant,
 }
 
@@ -73,8 +76,8 @@ impl RunningJob {
         }
 
         match &mut self.instance {
-            Some(instance) if is_same_job && instance.is_current(&targets, options) => {}
-            Some(instance) => instance.update(arguments(job, targets, options)),
+            Some(instance) if is_same_job && instance.is_current(&targets, options, setup) => {}
+            Some(instance) => instance.update(arguments(job, targets, options), setup),
             None if targets.0.is_empty() => {
                 if needs_metrics && let Some(metrics) = &self.metrics {
                     metrics.report_idle(job.arguments.target_limit as usize);
@@ -129,19 +132,22 @@ impl ScrapeInstance {
         setup: &Setup,
         services: &Services,
     ) -> Result<Self, BuildError> {
+        let footprint = setup.footprint();
         let instance = setup.subcomponent::<Scrape>(name, arguments.clone(), services.clone())?;
         let task = attribution::spawn(instance.run);
 
-        Ok(Self { control: instance.control, task, arguments, updated_at: Instant::now() })
+        Ok(Self { control: instance.control, task, arguments, footprint, updated_at: Instant::now() })
     }
 
-    fn is_current(&self, targets: &Targets, options: &Arguments) -> bool {
+    fn is_current(&self, targets: &Targets, options: &Arguments, setup: &Setup) -> bool {
         *targets == self.arguments.targets
             && options.forward_to == self.arguments.forward_to
             && options.clustering == self.arguments.clustering
+            && setup.footprint() == self.footprint
     }
 
-    fn update(&mut self, arguments: scrape::Arguments) {
+    fn update(&mut self, arguments: scrape::Arguments, setup: &Setup) {
+        self.footprint = setup.footprint();
         self.control.update(Arc::new(arguments.clone()));
         self.arguments = arguments;
         self.updated_at = Instant::now();

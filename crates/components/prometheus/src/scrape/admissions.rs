@@ -7,7 +7,8 @@ use cluster::Cluster;
 use component::Setup;
 use model::flow::{Consume, Samples};
 use model::source_state::SourceId;
-use scrape::{AdmissionRecord, AdmissionStore, Engine, StatelessTarget, TargetRegistry};
+use parking_lot::Mutex;
+use scrape::{AdmissionRecord, AdmissionStore, Engine, StatelessTarget, TargetKeys, TargetRegistry};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::ownership::TargetShare;
@@ -52,7 +53,7 @@ pub(super) struct ReplicaLimits {
 impl ReplicaLimits {
     /// Requests the series that a target had under other keys.
     pub(super) fn fetch_predecessor(&self, fetcher: &Fetcher, target: StatelessTarget) {
-        let source = SourceId { key: target.key.0, replica: self.rank };
+        let source = SourceId { key: target.source, replica: self.rank };
         let successor = Successor { source, target: target.id };
 
         for name in limits_behind(&*self.sink) {
@@ -68,6 +69,7 @@ impl ReplicaLimits {
 /// because other nodes can otherwise scrape their own targets under the same keys.
 pub(super) struct TargetAdmissions {
     pub(super) store: Arc<AdmissionStore>,
+    pub(super) keys: Arc<Mutex<TargetKeys>>,
     pub(super) share: Arc<TargetShare>,
     pub(super) rank: u32,
 }
@@ -75,6 +77,15 @@ pub(super) struct TargetAdmissions {
 impl TargetAdmissions {
     fn source(&self, key: u64) -> SourceId {
         SourceId { key, replica: self.rank }
+    }
+
+    /// Whether the cluster assigns the targets of a source.
+    fn is_shared(&self, key: u64) -> bool {
+        self.share.is_assigned() && self.keys.lock().unshared().get(key).is_none()
+    }
+
+    fn shared_sources(&self, keys: Vec<u64>) -> impl Iterator<Item = SourceId> {
+        keys.into_iter().filter(|key| self.is_shared(*key)).map(|key| self.source(key))
     }
 
     fn convert(&self, records: Vec<AdmissionRecord>) -> Vec<Record> {
@@ -98,7 +109,10 @@ impl Admissions for TargetAdmissions {
         if destination == Destination::Peer && !self.share.is_assigned() {
             return Vec::new();
         }
-        self.convert(self.store.records())
+
+        let mut records = self.store.records();
+        records.retain(|record| destination != Destination::Peer || self.is_shared(record.key));
+        self.convert(records)
     }
 
     fn restore(&self, record: &Record) -> Option<()> {
@@ -106,24 +120,17 @@ impl Admissions for TargetAdmissions {
     }
 
     fn waiting_sources(&self) -> Vec<SourceId> {
-        if !self.share.is_assigned() {
-            return Vec::new();
-        }
-        self.store.waiting_keys().into_iter().map(|key| self.source(key)).collect()
+        self.shared_sources(self.store.waiting_keys()).collect()
     }
 
     fn waiting_records(&self, sources: &HashSet<SourceId>) -> Vec<Record> {
-        if !self.share.is_assigned() {
-            return Vec::new();
-        }
-        self.convert(self.store.waiting_records(|key| sources.contains(&self.source(key))))
+        self.convert(
+            self.store.waiting_records(|key| sources.contains(&self.source(key)) && self.is_shared(key)),
+        )
     }
 
     fn active_sources(&self) -> HashSet<SourceId> {
-        if !self.share.is_assigned() {
-            return HashSet::new();
-        }
-        self.store.active_keys().into_iter().map(|key| self.source(key)).collect()
+        self.shared_sources(self.store.active_keys()).collect()
     }
 
     fn release(&self, sources: &HashSet<SourceId>) {

@@ -203,7 +203,7 @@ fn is_warning_due() -> bool {
 
 impl Cost {
     fn of(arguments: &Arguments, setup: &Setup) -> Self {
-        let is_clustered = arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
+        let is_clustered = arguments.clustering.as_ref().is_none_or(|clustering| clustering.enabled);
         let cluster = setup.services().get::<Cluster>().filter(|_| is_clustered);
         let nodes = cluster.map_or(1, |cluster| cluster.peers().len().max(1));
         let replicas = replica::desired_count(arguments, setup).max(1) as usize;

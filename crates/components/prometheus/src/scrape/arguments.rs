@@ -131,7 +131,8 @@ pub struct Arguments {
     /// before the limits, and not to generated series such as `up`. Alloy does not have this block.
     #[syntax(block)]
     pub metric_relabel_config: Vec<RuleBlock>,
-    /// Distributes the targets across the nodes of the cluster.
+    /// Overrides how the nodes of a cluster share the targets. Without it, they share those that they would
+    /// send with the same labels to the same destination, except for targets on their own host.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// Settings that only other components can set.
@@ -139,12 +140,12 @@ pub struct Arguments {
     pub operated: OperatorSettings,
 }
 
-/// Distributes the targets across the nodes of the cluster.
+/// Overrides how the nodes of a cluster share the targets.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(warnings = "Clustering::warnings")]
 pub struct Clustering {
-    /// Whether this node scrapes only the targets assigned to it. Requires `--cluster.enabled`; otherwise
-    /// this node scrapes all targets.
+    /// If `true`, the nodes share a remote target even if their labels or destinations differ, and a target on
+    /// the own host if those are equal. If `false`, or outside a cluster, this node scrapes all targets.
     #[syntax(required)]
     pub enabled: bool,
     /// Additional labels, after relabeling, that distinguish targets with the same URL and job. Targets that

@@ -7,9 +7,10 @@ use component::{BuildError, Setup};
 use net::{ClientOptions, InternalAddress};
 use scrape::fetch::{HttpTransport, Transport};
 use scrape::series::{HistogramForms, NameValidation, Rules};
-use scrape::{Config, KeyLabels, Ownership, ScrapeLimits, ScrapeProtocol};
+use scrape::{Config, KeyLabels, KeyScopes, Ownership, ScrapeLimits, ScrapeProtocol};
 
 use super::Arguments;
+use super::sharing::Sharing;
 
 /// The HTTP client of the component's scrapes. A simulation replaces it with a service.
 pub(super) fn transport(arguments: &Arguments, setup: &Setup) -> Result<Arc<dyn Transport>, BuildError> {
@@ -24,12 +25,11 @@ pub(super) fn transport(arguments: &Arguments, setup: &Setup) -> Result<Arc<dyn 
     Ok(Arc::new(HttpTransport::new(&arguments.http_client, options).map_err(net::classified)?))
 }
 
-/// Builds the engine configuration of a replica. If `assigned` is set, it scrapes only the targets that the
-/// cluster assigns to this node.
+/// Builds the engine configuration of a replica. Without `sharing`, it scrapes all targets.
 pub(super) fn config(
     arguments: &Arguments,
     setup: &Setup,
-    assigned: bool,
+    sharing: Option<Arc<Sharing>>,
     rank: u32,
 ) -> Result<Config, BuildError> {
     let limits = setup.services().get::<ScrapeLimits>().map(|limits| *limits).unwrap_or_default();
@@ -56,8 +56,9 @@ pub(super) fn config(
         failure_log: Some(&arguments.scrape_failure_log_file)
             .filter(|path| !path.is_empty())
             .map(PathBuf::from),
-        ownership: if assigned { Ownership::Assigned } else { Ownership::All },
+        ownership: if sharing.is_some() { Ownership::Assigned } else { Ownership::All },
         key_labels: key_labels(arguments),
+        key_scopes: sharing.map(|sharing| sharing as Arc<dyn KeyScopes>),
         replica: replica_label(arguments, rank),
         replica_rank: rank,
     };

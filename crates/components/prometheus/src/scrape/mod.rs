@@ -10,10 +10,10 @@ mod continuation;
 mod debug;
 mod identity;
 mod job;
-mod local_exporters;
 mod operator_settings;
 mod ownership;
 mod replica;
+mod sharing;
 mod ticks;
 mod unreached;
 
@@ -33,7 +33,6 @@ use tokio::task::JoinSet;
 pub use arguments::{Arguments, Clustering};
 pub use identity::ClaimDirectory;
 use identity::PoolRegistration;
-use local_exporters::LocalExporters;
 pub use operator_settings::OperatorSettings;
 pub use ownership::NodeName;
 
@@ -43,6 +42,7 @@ pub use self::identity::fuzz as fuzz_claims;
 pub use crate::downstream_state::fuzz as fuzz_downstream_state;
 
 use replica::Replica;
+use sharing::Sharing;
 use ticks::{Ticks, Workload};
 
 /// The component's state.
@@ -52,7 +52,8 @@ pub struct Scrape {
     metrics: Metrics,
     /// The component's registration in the claim directory; `None` outside a cluster.
     pool: Option<Arc<PoolRegistration>>,
-    local_exporters: LocalExporters,
+    /// `None` if this node scrapes all targets.
+    sharing: Option<Arc<Sharing>>,
     allowance: allowance::Allowance,
     /// One replica without clustering, otherwise `replication_factor` replicas.
     replicas: Vec<Replica>,
@@ -89,11 +90,11 @@ impl Component for Scrape {
             None => Metrics::register(setup.registry()).map_err(BuildError::new)?,
         };
         let mut component = Self {
+            sharing: Sharing::of(&arguments, setup),
             arguments,
             sink,
             metrics,
             pool: PoolRegistration::register(setup),
-            local_exporters: LocalExporters::default(),
             allowance: allowance::Allowance::new(),
             replicas: Vec::new(),
             stopping_replicas: JoinSet::new(),
@@ -135,8 +136,9 @@ impl Scrape {
     /// Starts the replicas that the arguments require and that are not running yet.
     fn start_missing_replicas(&mut self, setup: &Setup) -> Result<(), BuildError> {
         for rank in (self.replicas.len() as u32)..replica::desired_count(&self.arguments, setup) {
+            let config = job::config(&self.arguments, setup, self.sharing.clone(), rank)?;
             let replica =
-                Replica::start(rank, &self.arguments, setup, &self.sink, &self.metrics, self.pool.clone())?;
+                Replica::start(config, &self.arguments, setup, &self.sink, &self.metrics, self.pool.clone())?;
             self.replicas.push(replica);
         }
         Ok(())
@@ -144,8 +146,6 @@ impl Scrape {
 
     /// Passes the targets to the engines and, in a cluster, claims their keys.
     fn apply_targets(&mut self, setup: &Setup) {
-        let is_clustered = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
-        self.local_exporters.check(&self.arguments, is_clustered && self.pool.is_some(), setup);
         let targets = &self.allowance.admit(&self.arguments, setup);
         self.replicas.iter_mut().for_each(|replica| replica.apply_targets(targets));
         self.charge_targets(&self.overviews(), setup);
@@ -177,19 +177,21 @@ impl Scrape {
     }
 
     async fn try_update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), BuildError> {
-        let only_targets_changed =
-            Arguments { targets: self.arguments.targets.clone(), ..arguments.clone() } == self.arguments;
+        let sharing = Sharing::of(&arguments, setup);
+        let only_targets_changed = sharing == self.sharing
+            && Arguments { targets: self.arguments.targets.clone(), ..arguments.clone() } == self.arguments;
         if !only_targets_changed {
             let transport = (arguments.http_client != self.arguments.http_client)
                 .then(|| job::transport(&arguments, setup))
                 .transpose()?;
             // A surplus replica keeps its configuration, because new labels would change its series.
             let kept_replicas = (replica::desired_count(&arguments, setup) as usize).min(self.replicas.len());
-            for replica in &mut self.replicas[..kept_replicas] {
-                replica.reload(&arguments, transport.clone(), setup)?;
+            for (rank, replica) in (0..).zip(&mut self.replicas[..kept_replicas]) {
+                replica.reload(job::config(&arguments, setup, sharing.clone(), rank)?, transport.clone())?;
             }
             let fanout = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
             self.sink.0.store(Arc::new(fanout));
+            self.sharing = sharing;
         }
         self.arguments = arguments;
         let desired_count = replica::desired_count(&self.arguments, setup) as usize;
@@ -233,10 +235,8 @@ impl Scrape {
             setup.supervisor().fail("the scrape scheduler panicked");
         }
         self.replicas.iter_mut().for_each(|replica| replica.log_events(setup.id()));
-        let local = || self.local_exporters.warning().map(|problem| format!("scraping, but {problem}"));
         let omitted = self.allowance.report(&self.arguments, setup);
-        let other =
-            || Some((HealthCause::Other, overviews.iter().find_map(degraded_message).or_else(local)?));
+        let other = || Some((HealthCause::Other, overviews.iter().find_map(degraded_message)?));
         let update_failure = self.update_error.clone().map(|error| (HealthCause::Other, error));
         match update_failure.or_else(|| overviews.iter().find_map(failure)) {
             Some((cause, error)) => setup.health().unhealthy_because(cause, error),

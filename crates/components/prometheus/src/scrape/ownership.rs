@@ -16,7 +16,6 @@ use scrape::{
     EndedTarget, Engine, KeyAlias, KeyHint, PendingAdmissions, SeriesQuery, Slots, StatelessTarget, Target,
 };
 
-use super::Arguments;
 use super::admissions::ReplicaLimits;
 use super::continuation::{self, Continuations};
 use super::identity::{ReplicaClaims, ReplicaKeys};
@@ -37,7 +36,8 @@ pub(super) struct TargetShare {
     /// `None` outside a cluster.
     pub(super) fetcher: Option<Fetcher>,
     clock: Clock,
-    leases: RwLock<PackedMap<u64, Lease>>,
+    /// By key, each with the source of the key's batches.
+    leases: RwLock<PackedMap<u64, (Lease, u64)>>,
     /// Whether this node scrapes only targets with a lease, rather than all.
     assigned: AtomicBool,
 }
@@ -82,11 +82,6 @@ impl TargetShare {
         Self { limits: Some(limits), ..self }
     }
 
-    /// Whether clustering is enabled in both the arguments and the process.
-    pub(super) fn is_shared(&self, arguments: &Arguments) -> bool {
-        arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled) && self.cluster.is_some()
-    }
-
     /// The claims for the targets of `engine`; `None` outside a cluster.
     pub(super) fn claims(self: &Arc<Self>, engine: &Arc<Engine>) -> Option<ReplicaClaims> {
         Some(ReplicaClaims::new(self.keys.clone()?, engine.clone(), self.clone()))
@@ -102,16 +97,21 @@ impl TargetShare {
         self.assigned.load(Ordering::Acquire)
     }
 
-    pub(super) fn insert_lease(&self, key: u64, lease: Lease) {
-        self.leases.write().insert(key, lease);
+    pub(super) fn insert_lease(&self, key: u64, lease: Lease, source: u64) {
+        self.leases.write().insert(key, (lease, source));
     }
 
-    pub(super) fn remove_lease(&self, key: u64) {
-        self.leases.write().remove(&key);
+    /// Returns the source of the key's batches, if it had a lease.
+    pub(super) fn remove_lease(&self, key: u64) -> Option<u64> {
+        self.leases.write().remove(&key).map(|(_, source)| source)
     }
 
     pub(super) fn clear_leases(&self) {
         self.leases.write().clear();
+    }
+
+    fn cluster_name(&self) -> &str {
+        self.cluster.as_ref().map_or("", |cluster| cluster.name())
     }
 
     /// Whether this node holds any lease.
@@ -122,11 +122,15 @@ impl TargetShare {
 
 impl Slots for TargetShare {
     fn phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64 {
+        if !self.is_assigned() {
+            return self.local_phase_ms(key, interval_ms);
+        }
+        cluster::slots::phase(self.cluster_name(), key, interval_ms)
+    }
+
+    fn local_phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64 {
         // The agents of a fleet have equal keys for their local targets, and must not all write at once.
-        let name = match &self.node_name {
-            Some(node_name) if !self.is_assigned() => node_name.0.as_str(),
-            _ => self.cluster.as_ref().map_or("", |cluster| cluster.name()),
-        };
+        let name = self.node_name.as_ref().map_or(self.cluster_name(), |node_name| &node_name.0);
         cluster::slots::phase(name, key, interval_ms)
     }
 
@@ -137,7 +141,7 @@ impl Slots for TargetShare {
     fn begin(&self, ClaimKey(key): ClaimKey, slot: SlotNumber) -> bool {
         match self.leases.read().get(&key) {
             // Several targets may share a key.
-            Some(lease) => lease.begin_shared(slot),
+            Some((lease, _)) => lease.begin_shared(slot),
             // The engine may call this once more before it learns that a lease was lost.
             None => !self.assigned.load(Ordering::Acquire),
         }
@@ -157,8 +161,8 @@ impl Slots for TargetShare {
         }
     }
 
-    fn pending_admissions(&self, ClaimKey(key): ClaimKey) -> Option<PendingAdmissions> {
-        Some(Box::pin(self.fetcher.as_ref()?.pending(key)?))
+    fn pending_admissions(&self, source: u64) -> Option<PendingAdmissions> {
+        Some(Box::pin(self.fetcher.as_ref()?.pending(source)?))
     }
 
     fn network_state(&self, start: tokio::time::Instant, end: tokio::time::Instant) -> scrape::NetworkState {
@@ -205,11 +209,12 @@ pub(super) fn weigher(engine: Arc<Engine>) -> impl Fn() -> Vec<(ClaimKey, u64)> 
 pub(super) fn hand_over(
     engine: &Engine,
     sink: Arc<dyn Consume<Samples>>,
+    key: u64,
     source: SourceId,
     handover: Handover,
 ) -> impl Future<Output = ()> + use<> {
     handover.extend(engine.longest_timeout());
-    let releasing = engine.release(source.key, cluster::ownership::MAX_STATE_BYTES);
+    let releasing = engine.release(key, cluster::ownership::MAX_STATE_BYTES);
     async move {
         let released = releasing.await;
         sink.flush_all(());

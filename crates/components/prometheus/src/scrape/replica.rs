@@ -15,8 +15,8 @@ use model::source_state::{self, SourceId};
 use parking_lot::Mutex;
 use scrape::fetch::Transport;
 use scrape::{
-    Dependencies, EndedTarget, Engine, LocalTargets, Metrics, PoolTargets, Registration, StopReason, Target,
-    TargetEvent, TargetJournal, TargetKeys, TargetRegistry, TargetSource,
+    Config, Dependencies, EndedTarget, Engine, LocalTargets, Metrics, Ownership, PoolTargets, Registration,
+    StopReason, Target, TargetEvent, TargetJournal, TargetKeys, TargetRegistry, TargetSource,
 };
 use tokio::task::JoinSet;
 use tokio::task::coop::unconstrained;
@@ -85,9 +85,9 @@ pub(super) async fn next_claim_event(replicas: &mut [Replica]) -> (usize, Option
 }
 
 impl Replica {
-    /// Starts the replica of a rank, from 0.
+    /// Starts the replica that `config` describes.
     pub(super) fn start(
-        rank: u32,
+        config: Config,
         arguments: &Arguments,
         setup: &Setup,
         sink: &Arc<Sink>,
@@ -95,6 +95,7 @@ impl Replica {
         pool: Option<Arc<PoolRegistration>>,
     ) -> Result<Self, BuildError> {
         let cluster = setup.services().get::<Cluster>().as_deref().cloned();
+        let rank = config.replica_rank;
         let domain = domain_of_rank(setup.id(), rank);
         let registry = setup.services().get::<TargetRegistry>().as_deref().cloned();
         let continuations = registry.clone().map(|registry| Continuations { registry, sink: sink.clone() });
@@ -117,19 +118,20 @@ impl Replica {
             clock: share.clone(),
             metrics: metrics.clone(),
         };
-        let assigned = share.is_shared(arguments);
-        share.set_assigned(assigned);
-        let engine = Engine::start(job::config(arguments, setup, assigned, rank)?, deps)
-            .map_err(ClassifiedError::from)?;
-        let engine = Arc::new(engine);
+        share.set_assigned(config.ownership == Ownership::Assigned);
+        let engine = Arc::new(Engine::start(config, deps).map_err(ClassifiedError::from)?);
 
-        let admissions =
-            Arc::new(TargetAdmissions { store: engine.admissions(), share: share.clone(), rank });
+        let keys = Arc::new(Mutex::default());
+        let admissions = Arc::new(TargetAdmissions {
+            store: engine.admissions(),
+            keys: Arc::clone(&keys),
+            share: share.clone(),
+            rank,
+        });
         let checkpoints = Checkpoints::restore(admissions::state_file(setup, &domain), admissions.clone());
         let recovery = Recovery::start(setup, &domain, admissions);
         admissions::share_with_successors(setup, &engine);
 
-        let keys = Arc::new(Mutex::default());
         let source = Arc::new(ReplicaTargets {
             keys: Arc::clone(&keys),
             domain: domain.clone(),
@@ -160,13 +162,10 @@ impl Replica {
     /// Applies new arguments.
     pub(super) fn reload(
         &mut self,
-        arguments: &Arguments,
+        config: Config,
         transport: Option<Arc<dyn Transport>>,
-        setup: &Setup,
     ) -> Result<(), BuildError> {
-        let assigned = self.share.is_shared(arguments);
-        let config = job::config(arguments, setup, assigned, self.rank)?;
-        self.share.set_assigned(assigned);
+        self.share.set_assigned(config.ownership == Ownership::Assigned);
         self.engine.reload(config, transport).map_err(ClassifiedError::from)?;
         Ok(())
     }
@@ -182,23 +181,26 @@ impl Replica {
             _ => {}
         }
 
-        let keys = TargetKeys { is_shared: self.claims.is_some(), keys: sync_result.keys };
+        let index = self.engine.known_targets().keys().clone();
+        let keys = TargetKeys { is_shared: self.claims.is_some(), keys: sync_result.keys, index };
         let earlier = std::mem::replace(&mut *self.keys.lock(), keys.clone());
-        match &mut self.claims {
-            Some(claims) => claims.set_keys(keys.keys),
-            None => self.order_local_targets(&keys, earlier),
+        self.order_local_targets(&keys, &earlier);
+
+        if let Some(claims) = &mut self.claims {
+            claims.set_keys(keys.keys);
         }
     }
 
     /// Orders the targets that stay on this node, because its previous process has transferred their backlog.
-    fn order_local_targets(&self, current: &TargetKeys, earlier: TargetKeys) {
+    fn order_local_targets(&self, current: &TargetKeys, earlier: &TargetKeys) {
         let is_in_cluster = self.unreached.is_some();
         if !is_in_cluster || self.started.elapsed() >= DISCOVERY_TIME {
             return;
         }
 
-        let ordered = if earlier.is_shared { TargetKeys::default() } else { earlier };
-        for change in current.keys.changes_since(&ordered.keys).iter().filter(|change| change.old.is_none()) {
+        for change in
+            current.unshared().changes_since(earlier.unshared()).iter().filter(|change| change.old.is_none())
+        {
             self.sink.order_after_other_nodes((), change.key);
         }
     }
@@ -229,34 +231,41 @@ impl Replica {
     pub(super) fn handle_event(&mut self, event: Option<ClaimEvent>) {
         match event {
             Some(ClaimEvent::Start(start)) => {
-                self.share.insert_lease(start.key, start.lease);
-                let source = SourceId { key: start.key, replica: self.rank };
+                let engine_state = start.state.as_deref().map(downstream_state::engine_part);
+                let source =
+                    SourceId { key: self.engine.source_of(start.key, engine_state), replica: self.rank };
+                self.share.insert_lease(start.key, start.lease, source.key);
+
                 // A rescheduled key stays on this node, and so does its state.
                 let state = match start.reason {
                     StartReason::Rescheduled => start.state,
                     _ => {
                         let state = downstream_state::import(&*self.engine_sink, source, start.state);
-                        self.fetch_admissions(source);
+                        self.fetch_admissions(start.key, source);
                         state
                     }
                 };
 
-                self.order_acquired(start.key, &start.reason);
+                self.order_acquired(source.key, &start.reason);
                 self.engine.own(start.key, start.first_slot, state);
             }
             Some(ClaimEvent::Stop(stop)) => {
-                self.share.remove_lease(stop.key);
+                let key = self
+                    .share
+                    .remove_lease(stop.key)
+                    .unwrap_or_else(|| self.engine.source_of(stop.key, None));
+                let source = SourceId { key, replica: self.rank };
                 if let Some(unreached) = self.unreached.as_ref().filter(|_| stop.handover.is_none()) {
-                    unreached.forget(stop.key);
+                    unreached.forget(source.key);
                 }
 
-                let source = SourceId { key: stop.key, replica: self.rank };
                 match stop.handover {
                     Some(handover) => {
                         while self.handovers.try_join_next().is_some() {}
                         self.handovers.spawn(attribution::inherit(ownership::hand_over(
                             &self.engine,
                             self.engine_sink.clone(),
+                            stop.key,
                             source,
                             handover,
                         )));
@@ -274,17 +283,17 @@ impl Replica {
     }
 
     /// Requests the admitted series of an acquired key. Even a handover can lack them, if they did not fit.
-    fn fetch_admissions(&self, source: SourceId) {
+    fn fetch_admissions(&self, key: u64, source: SourceId) {
         let Some(fetcher) = &self.share.fetcher else { return };
 
         let mut limits = limits_behind(&*self.sink);
-        if self.engine.limits_series(source.key) {
+        if self.engine.limits_series(key) {
             limits.push(self.domain.clone());
         }
         fetcher.fetch(source, limits);
     }
 
-    /// Makes the samples of an acquired key wait for the older ones of other nodes.
+    /// Makes the samples of an acquired source wait for the older ones of other nodes.
     fn order_acquired(&self, key: u64, reason: &StartReason) {
         let Some(unreached) = &self.unreached else { return };
 
@@ -386,6 +395,14 @@ struct ReplicaTargets {
     sink: Arc<Sink>,
 }
 
+impl ReplicaTargets {
+    /// Whether the cluster assigns the targets. A job that has only local ones counts as unshared.
+    fn is_shared(&self) -> bool {
+        let keys = self.keys.lock();
+        self.share.is_assigned() && (!keys.keys.is_empty() || keys.index.local().is_empty())
+    }
+}
+
 impl TargetSource for ReplicaTargets {
     fn targets(&self) -> PoolTargets {
         let (dropped, dropped_count) = self.engine.dropped();
@@ -393,7 +410,7 @@ impl TargetSource for ReplicaTargets {
 
         PoolTargets {
             pool: self.domain.clone(),
-            is_shared: self.share.is_assigned(),
+            is_shared: self.is_shared(),
             known: self.engine.known_targets(),
             targets: targets.into(),
             dropped,
@@ -408,7 +425,10 @@ impl TargetSource for ReplicaTargets {
 
     fn local_targets(&self) -> LocalTargets {
         let (known, targets) = self.engine.local_targets();
-        LocalTargets { is_shared: self.share.is_assigned(), known, targets }
+        let is_shared = self.is_shared();
+        let local = targets.iter().filter(|target| is_shared && target.is_local()).count();
+
+        LocalTargets { is_shared, known: known.saturating_sub(local), targets }
     }
 
     fn keys(&self) -> TargetKeys {

@@ -12,7 +12,6 @@ use model::Layout;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::engine::ids::ClaimKey;
 use crate::identity::TargetId;
 use crate::series::LimitState;
 
@@ -29,7 +28,7 @@ const SINCE_OF_PREDECESSOR: i64 = i64::MAX;
 /// The encoded admissions of one target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdmissionRecord {
-    /// The key of the target.
+    /// The [source](crate::Target::source) of the target.
     pub key: u64,
     /// The input of [`AdmissionStore::restore`].
     pub state: Vec<u8>,
@@ -38,7 +37,7 @@ pub struct AdmissionRecord {
 /// The admissions of one target at one time.
 #[derive(Clone)]
 pub(super) struct Snapshot {
-    pub(super) key: ClaimKey,
+    pub(super) source: u64,
     /// In milliseconds since the epoch.
     pub(super) changed_at: i64,
     /// Admitted series in addition to those of `state`. Hashing them after each scrape would be expensive.
@@ -60,7 +59,7 @@ impl Snapshot {
     }
 
     fn has_same_admissions(&self, other: &Self) -> bool {
-        self.key == other.key && Arc::ptr_eq(&self.layout, &other.layout) && self.state == other.state
+        self.source == other.source && Arc::ptr_eq(&self.layout, &other.layout) && self.state == other.state
     }
 
     fn encode(&self, id: TargetId) -> AdmissionRecord {
@@ -76,10 +75,10 @@ impl Snapshot {
         let of_layout = self.layout.iter().map(|series| series.stable_hash());
         let words = header.into_iter().chain(of_layout).chain(self.state.admitted.iter().copied());
 
-        AdmissionRecord { key: self.key.0, state: words.flat_map(u64::to_le_bytes).collect() }
+        AdmissionRecord { key: self.source, state: words.flat_map(u64::to_le_bytes).collect() }
     }
 
-    fn decode(key: ClaimKey, bytes: &[u8]) -> Option<(TargetId, Self)> {
+    fn decode(source: u64, bytes: &[u8]) -> Option<(TargetId, Self)> {
         let (words, []) = bytes.as_chunks::<8>() else { return None };
         let mut words = words.iter().copied().map(u64::from_le_bytes);
 
@@ -93,7 +92,7 @@ impl Snapshot {
             admitted: words.collect(),
         };
 
-        Some((id, Self { key, changed_at, layout: Arc::default(), state }))
+        Some((id, Self { source, changed_at, layout: Arc::default(), state }))
     }
 }
 
@@ -142,7 +141,7 @@ impl AdmissionStore {
     /// Returns the waiting records of the keys that `is_wanted` selects.
     pub fn waiting_records(&self, is_wanted: impl Fn(u64) -> bool) -> Vec<AdmissionRecord> {
         let tables = self.0.lock();
-        let wanted = tables.waiting.iter().filter(|(_, waiting)| is_wanted(waiting.snapshot.key.0));
+        let wanted = tables.waiting.iter().filter(|(_, waiting)| is_wanted(waiting.snapshot.source));
         let snapshots: Vec<_> = wanted.map(|(id, waiting)| (*id, waiting.snapshot.clone())).collect();
         drop(tables);
 
@@ -153,11 +152,11 @@ impl AdmissionStore {
     #[must_use]
     pub fn waiting_keys(&self) -> Vec<u64> {
         let tables = self.0.lock();
-        let mut keys: HashSet<u64> = tables.waiting.values().map(|waiting| waiting.snapshot.key.0).collect();
+        let mut keys: HashSet<u64> = tables.waiting.values().map(|waiting| waiting.snapshot.source).collect();
 
         if !keys.is_empty() {
             for snapshot in tables.current.values() {
-                keys.remove(&snapshot.key.0);
+                keys.remove(&snapshot.source);
             }
         }
         keys.into_iter().collect()
@@ -166,20 +165,20 @@ impl AdmissionStore {
     /// Returns the keys whose targets use their admissions on this node.
     #[must_use]
     pub fn active_keys(&self) -> Vec<u64> {
-        self.0.lock().current.values().map(|snapshot| snapshot.key.0).collect()
+        self.0.lock().current.values().map(|snapshot| snapshot.source).collect()
     }
 
     /// Adds a waiting record. Returns `None` if it is malformed.
     #[must_use]
     pub fn restore(&self, key: u64, state: &[u8]) -> Option<()> {
-        let (id, snapshot) = Snapshot::decode(ClaimKey(key), state)?;
+        let (id, snapshot) = Snapshot::decode(key, state)?;
         self.add_waiting(id, snapshot);
         Some(())
     }
 
     /// Removes the waiting records of the keys that `is_released` selects.
     pub fn release(&self, is_released: impl Fn(u64) -> bool) {
-        self.0.lock().waiting.retain(|_, waiting| !is_released(waiting.snapshot.key.0));
+        self.0.lock().waiting.retain(|_, waiting| !is_released(waiting.snapshot.source));
     }
 
     /// Returns a record for a new target with this ID, if the job has or recently had a target with that ID.

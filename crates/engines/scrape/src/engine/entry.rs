@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::engine::admissions::Snapshot;
-use crate::engine::ids::{ClaimKey, Generation};
+use crate::engine::ids::Generation;
 use crate::engine::job::Job;
 use crate::engine::reporter::ReportRole;
 use crate::fetch::Transport;
@@ -180,7 +180,7 @@ impl ScheduleEntry {
 
         handover.last_timestamp = ScrapeTime::from_millis(handover.last_timestamp.next_from(now));
         let mut markers = vec![Batch::markers(
-            self.target.key,
+            self.target.source(),
             std::mem::take(&mut handover.live),
             handover.last_timestamp.to_millis(),
         )];
@@ -197,7 +197,7 @@ impl ScheduleEntry {
         let handover = self.handover.as_deref()?;
         let state = handover.limit.clone().filter(|state| state.since.is_some())?;
         Some(Snapshot {
-            key: self.target.claim_key(),
+            source: self.target.source(),
             changed_at: handover.last_timestamp.to_millis(),
             layout: handover.live.clone(),
             state,
@@ -217,7 +217,7 @@ impl ScheduleEntry {
     /// Returns staleness markers for all series, including inherited ones that were never scraped here.
     pub(super) fn end(&mut self, timestamp: i64, job: &Arc<Job>) -> Vec<Batch> {
         let inherited =
-            self.take_handover().map(|handover| handover.end(self.target.claim_key(), timestamp, job));
+            self.take_handover().map(|handover| handover.end(self.target.source(), timestamp, job));
         let own = self
             .scrape_state
             .take()
@@ -251,7 +251,12 @@ fn memory_job(target: &Target, job: &Job) -> JobId {
 /// Attaches the slot that begins at `start` to batches of the target.
 pub(super) fn attach_slot(batches: &mut [Batch], start: i64, target: &Target, job: &Job) {
     let slot = job_slot(start, target.id, job);
-    let slot = Slot { interval: millis(target.interval), timeout: millis(target.timeout), ..slot };
+    let slot = Slot {
+        interval: millis(target.interval),
+        timeout: millis(target.timeout),
+        is_assigned: target.is_assigned(&job.config),
+        ..slot
+    };
     batches.iter_mut().for_each(|batch| batch.slot = Some(slot));
 }
 
@@ -289,7 +294,10 @@ fn millis(duration: Duration) -> i64 {
 
 fn timetable(target: &Target, slots: &dyn Slots) -> Timetable {
     let interval = target.interval_ms();
-    Timetable::new(slots.phase_ms(target.claim_key(), interval), interval)
+    let key = target.claim_key();
+    let phase =
+        if target.is_local() { slots.local_phase_ms(key, interval) } else { slots.phase_ms(key, interval) };
+    Timetable::new(phase, interval)
 }
 
 /// The state that the scrapes of a target share.
@@ -409,7 +417,7 @@ impl ScrapeState {
         let state = self.series.limit_state_beyond_layout().filter(|state| state.since.is_some())?;
 
         Some(Snapshot {
-            key: self.target.claim_key(),
+            source: self.target.source(),
             changed_at: self.last_timestamp.to_millis(),
             layout: self.series.layout().clone(),
             state,
@@ -498,9 +506,9 @@ fn empty_handover(target: &Target) -> Handover {
 
 impl Handover {
     /// Returns staleness markers for all series of an abandoned target, including its report series.
-    pub(super) fn end(&self, key: ClaimKey, timestamp: i64, job: &Job) -> Vec<Batch> {
+    pub(super) fn end(&self, source: u64, timestamp: i64, job: &Job) -> Vec<Batch> {
         let all = Self { live: Arc::default(), ..self.clone() }.with_orphan(self, job.config.extra_metrics);
-        let mut series = TargetSeries::new(key.0, self.labels.clone(), job.rules.clone());
+        let mut series = TargetSeries::new(source, self.labels.clone(), job.rules.clone());
         series.inherit(all.live, self.last_timestamp);
         let mut markers = series.end(self.last_timestamp.next_from(timestamp));
         markers.iter_mut().for_each(|batch| batch.slot = Some(job_slot(timestamp, self.id, job)));
@@ -536,7 +544,7 @@ fn rules(target: &Target, job: &Job) -> Arc<Rules> {
 }
 
 fn target_series(target: &Target, job: &Job) -> TargetSeries {
-    TargetSeries::new(target.key, target.labels.clone(), rules(target, job))
+    TargetSeries::new(target.source(), target.labels.clone(), rules(target, job))
         .with_report(job.config.extra_metrics)
 }
 
@@ -546,5 +554,5 @@ fn report(target: &Target, job: &Job) -> ReportSeries {
         has_limit: rules(target, job).limits_series(),
         metadata: job.rules.honor_metadata,
     };
-    ReportSeries::new(target.key, &target.labels, options)
+    ReportSeries::new(target.source(), &target.labels, options)
 }

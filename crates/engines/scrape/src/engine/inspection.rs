@@ -70,7 +70,7 @@ impl JobInspector {
             type_and_unit_labels: job.rules.type_and_unit_labels,
             ..Rules::default()
         };
-        let mut series = TargetSeries::new(target.key, target.labels.clone(), Arc::new(rules))
+        let mut series = TargetSeries::new(target.source(), target.labels.clone(), Arc::new(rules))
             .with_report(job.config.extra_metrics);
 
         let options = FetchOptions {

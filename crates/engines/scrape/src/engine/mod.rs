@@ -17,6 +17,7 @@ mod ids;
 mod inbox;
 mod inspection;
 mod job;
+mod key_index;
 mod leaving;
 mod list_order;
 mod markers;
@@ -55,9 +56,10 @@ use tokio_util::sync::CancellationToken;
 use crate::fetch::{BufferPool, FailureKind, Transport};
 use crate::settings::{Config, ConfigError};
 use crate::target::continuation::EndedTarget;
+use crate::target::handover::Handover;
 use crate::target::journal::{DroppedTargets, LabelCollision, TargetEvent, TargetJournal};
 use crate::target::slots::{Clock, SlotNumber, Slots};
-use crate::target::{Health, Target, TargetError};
+use crate::target::{Health, Target, TargetError, source_of_unknown};
 pub use admissions::{AdmissionRecord, AdmissionStore};
 use deferred::DeferredFailures;
 use driver::Driver;
@@ -65,6 +67,7 @@ use ids::ClaimKey;
 use inbox::{Command, Inbox, ReleaseRequest as ReleasedReply};
 pub use inspection::{JobInspector, ResponseExcerpt};
 use job::Job;
+pub use key_index::KeyIndex;
 pub use metrics::{JobMetrics, Metrics, Summaries, omitted_targets};
 pub use registry::{LocalTargets, PoolTargets, Registration, TargetKeys, TargetRegistry, TargetSource};
 use set::SetBuilder;
@@ -344,6 +347,20 @@ impl Engine {
     /// [`Ownership::Assigned`]: crate::Ownership::Assigned
     pub fn own(&self, key: u64, first_slot: SlotNumber, state: Option<Bytes>) {
         self.shared.inbox.push_command(ClaimKey(key), Command::Own { first_slot, state });
+    }
+
+    /// Returns the [source](Target::source) of a key's batches. If its targets are not in the set, it follows
+    /// from the `state` for [`Engine::own`].
+    #[must_use]
+    pub fn source_of(&self, key: u64, state: Option<&[u8]>) -> u64 {
+        let key = ClaimKey(key);
+        let current = self.shared.current.lock();
+        if let Some(stub) = current.targets.of_key(key).first() {
+            return stub.source();
+        }
+
+        let handovers = state.and_then(|state| Handover::decode(state).ok()).unwrap_or_default();
+        handovers.first().map_or(key.0, |first| source_of_unknown(key, &first.labels, &current.job.config))
     }
 
     /// Removes a key and its targets from this node. No staleness markers are sent, because another node

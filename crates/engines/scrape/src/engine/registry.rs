@@ -5,19 +5,21 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
 use crate::engine::inspection::JobInspector;
-use crate::engine::{AdmissionStore, DroppedTarget, TargetList};
+use crate::engine::{AdmissionStore, DroppedTarget, KeyIndex, TargetList};
 use crate::target::Target;
 use crate::target::continuation::{EndedTarget, ScrapedSeries};
 use key_map::KeyMap;
 use model::Labels;
 use parking_lot::RwLock;
+use sharding::placement::domain_without_rank;
 
 /// The targets of one scraping component.
 #[derive(Clone, Debug, Default)]
 pub struct PoolTargets {
     /// The component's ID.
     pub pool: String,
-    /// Whether the targets are distributed over the nodes of a cluster.
+    /// Whether the targets are distributed over the nodes of a cluster, except for [local](Target::is_local)
+    /// ones.
     pub is_shared: bool,
     /// All targets that this node knows, including those that other nodes own.
     pub known: TargetList,
@@ -29,11 +31,20 @@ pub struct PoolTargets {
     pub dropped_count: usize,
 }
 
+impl PoolTargets {
+    /// Returns whether the cluster decides which node scrapes a target of this pool.
+    #[must_use]
+    pub fn shares(&self, target: &Target) -> bool {
+        self.is_shared && !target.is_local()
+    }
+}
+
 /// The part of a component's targets that causes load on this node.
 pub struct LocalTargets {
     /// See [`PoolTargets::is_shared`].
     pub is_shared: bool,
-    /// The number of all targets, including those that other nodes own.
+    /// The number of all targets, including those that other nodes own. Local targets of a shared pool do not
+    /// count.
     pub known: usize,
     /// At least the targets that this node scrapes or is handing over.
     pub targets: Vec<Arc<Target>>,
@@ -44,8 +55,22 @@ pub struct LocalTargets {
 pub struct TargetKeys {
     /// See [`PoolTargets::is_shared`].
     pub is_shared: bool,
-    /// The scrape interval of each key, in milliseconds.
+    /// The scrape interval of each key, in milliseconds. If `is_shared` is set, it excludes local targets.
     pub keys: KeyMap<u64>,
+    /// The local keys and the sources.
+    pub index: KeyIndex,
+}
+
+impl TargetKeys {
+    /// Returns the keys that this node scrapes without a claim. They equal their sources.
+    #[must_use]
+    pub fn unshared(&self) -> &KeyMap<u64> {
+        if self.is_shared { self.index.local() } else { &self.keys }
+    }
+
+    fn shares_source(&self, source: u64) -> bool {
+        self.unshared().get(source).is_none() && self.index.keys_with_source(source) > 0
+    }
 }
 
 /// Provides the targets of a component.
@@ -138,22 +163,26 @@ impl TargetRegistry {
         Some((source.local_targets(), source.inspector()?))
     }
 
-    /// Removes the keys that only components without clustering scrape.
+    /// Removes the sources that this node scrapes only without a claim.
     pub fn remove_unshared(&self, keys: &mut Vec<u64>) {
         let sources: Vec<_> = self.sources.read().values().cloned().collect();
-        let all_keys = sources.iter().map(|source| source.keys());
-        let (shared, unshared): (Vec<_>, Vec<_>) = all_keys.partition(|component| component.is_shared);
+        let components: Vec<TargetKeys> = sources.iter().map(|source| source.keys()).collect();
 
-        keys.retain(|key| !has_key(&unshared, *key) || has_key(&shared, *key));
+        keys.retain(|key| {
+            components.iter().all(|component| component.unshared().get(*key).is_none())
+                || components.iter().any(|component| component.shares_source(*key))
+        });
     }
 
-    /// Returns the IDs of the components that have a target with this key, on any node.
+    /// Returns the number of keys whose targets have this [source](Target::source), in all components. Each
+    /// moves between nodes on its own.
     #[must_use]
-    pub fn ids_with_key(&self, key: u64) -> Vec<String> {
-        let mut sources = self.sources.read().clone();
+    pub fn keys_with_source(&self, source: u64) -> usize {
+        let components = self.sources.read().clone();
 
-        sources.retain(|_, source| source.keys().keys.get(key).is_some());
-        sources.into_keys().collect()
+        // Further replicas of a component have the same keys.
+        let first_replicas = components.iter().filter(|(id, _)| domain_without_rank(id) == id.as_str());
+        first_replicas.map(|(_, component)| component.keys().index.keys_with_source(source)).sum()
     }
 
     /// Returns [`TargetSource::receivers_of`] for all components.
@@ -187,10 +216,6 @@ impl TargetRegistry {
         }
         (total_owned, total_discovered)
     }
-}
-
-fn has_key(components: &[TargetKeys], key: u64) -> bool {
-    components.iter().any(|component| component.keys.get(key).is_some())
 }
 
 /// A guard that unregisters a component on drop.

@@ -147,10 +147,9 @@ impl SetBuilder {
         self.set_aliases(slots.aliases(&self.hints), &mut affected);
 
         let targets = self.resolve_all(affected.ids, previous);
-        if config.ownership == Ownership::All {
-            // Another job can pass state to these targets before the scheduler has seen them.
-            targets.iter().for_each(|stub| drop(stub.pin(None)));
-        }
+        // Another job can pass state to these targets before the scheduler has seen them.
+        let unassigned = targets.iter().filter(|stub| config.ownership == Ownership::All || stub.is_local());
+        unassigned.for_each(|stub| drop(stub.pin(None)));
         self.targets.update(&affected.places, targets);
 
         let Irregularities { invalid_count, invalid_by_reason, duplicate_count, .. } = &self.irregularities;
@@ -159,7 +158,7 @@ impl SetBuilder {
             invalid: DroppedTargets::new(*invalid_count, invalid_by_reason.keys(), discovered.len()),
             collision: self.irregularities.collision(),
             sync_result: SyncResult {
-                keys: self.targets.keys(),
+                keys: self.targets.keys().claimed().clone(),
                 targets: self.targets.len(),
                 invalid: *invalid_count,
                 duplicates: duplicate_count + self.conversions.repetition_count(discovered),
@@ -225,8 +224,8 @@ impl SetBuilder {
     fn update_hints(&mut self, keys: BTreeSet<ClaimKey>) {
         for key in keys {
             // The smallest hint represents several targets with one key, regardless of their order.
-            let hints = self.candidates.of_key(key).map(|candidate| candidate.hint());
-            self.hints.set(key.0, hints.min());
+            let claimed = self.candidates.of_key(key).filter(|candidate| !candidate.is_local());
+            self.hints.set(key.0, claimed.map(|candidate| candidate.hint()).min());
         }
     }
 

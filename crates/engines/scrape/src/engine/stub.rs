@@ -11,7 +11,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::engine::candidates::GroupId;
 use crate::engine::ids::{ClaimKey, SortKey};
 use crate::engine::list_order::Rank;
-use crate::identity::{KeyHint, TargetId};
+use crate::identity::{KeyHint, KeyScope, TargetId};
 use crate::settings::Config;
 use crate::target::{Target, TargetError, key_hint};
 
@@ -57,7 +57,8 @@ struct Properties {
     has_series_limit: bool,
     /// See [`KeyHint::path`].
     path: u64,
-    /// [`KeyHint::series`], if it differs from the ID.
+    scope: KeyScope,
+    /// [`KeyHint::series`] without the scope, if it differs from the ID.
     series: Option<u64>,
     /// The group, if it may differ from the ID.
     group: Option<GroupId>,
@@ -98,6 +99,7 @@ impl StubFactory {
             timeout: target.timeout,
             has_series_limit: target.series_limit > 0,
             path,
+            scope: target.scope,
             series: (series != target.id.0).then_some(series),
             group: None,
             domain: target.domain.clone(),
@@ -165,8 +167,26 @@ impl TargetStub {
     }
 
     pub(super) fn hint(&self) -> KeyHint {
-        let Properties { series, path, .. } = self.profile.properties;
-        KeyHint { series: series.unwrap_or(self.group().0), path }
+        // A target must not inherit a claim from nodes with which it is not shared.
+        KeyHint { series: self.series_hash() ^ self.salt(), path: self.profile.properties.path }
+    }
+
+    /// See [`Target::source`].
+    pub(super) fn source(&self) -> u64 {
+        self.place.key.0 ^ self.salt()
+    }
+
+    /// See [`Target::is_local`].
+    pub(super) fn is_local(&self) -> bool {
+        self.profile.properties.scope == KeyScope::Node
+    }
+
+    fn salt(&self) -> u64 {
+        self.profile.properties.scope.salt(self.series_hash())
+    }
+
+    fn series_hash(&self) -> u64 {
+        self.profile.properties.series.unwrap_or(self.group().0)
     }
 
     /// Returns whether this stub equals the result of [`Self::relocated`] for `candidate`.

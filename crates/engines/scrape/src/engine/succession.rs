@@ -8,7 +8,6 @@ use crate::engine::entry::ScheduleEntry;
 use crate::engine::job::Job;
 use crate::engine::markers::with_equal_labels;
 use crate::series::LimitState;
-use crate::settings::Ownership;
 use crate::target::Health;
 use crate::target::continuation::EndedTarget;
 use crate::target::slots::StatelessTarget;
@@ -16,13 +15,13 @@ use crate::target::slots::StatelessTarget;
 /// Requests the admitted series of an assigned target that starts without state. It may have had another key
 /// on another node, even if this node already holds its new key or has received a handover for it.
 pub(super) fn fetch_predecessor(shared: &Shared, entry: &ScheduleEntry, job: &Job) {
-    if job.config.ownership != Ownership::Assigned || !entry.has_no_series() {
+    if !entry.target.is_assigned(&job.config) || !entry.has_no_series() {
         return;
     }
 
     let target = &entry.target;
     shared.deps.slots.fetch_predecessor(StatelessTarget {
-        key: target.claim_key(),
+        source: target.source(),
         id: target.id.0,
         has_series_limit: target.series_limit > 0 || job.rules.limits_series(),
     });
@@ -31,7 +30,7 @@ pub(super) fn fetch_predecessor(shared: &Shared, entry: &ScheduleEntry, job: &Jo
 /// Leaves the admitted series of a target that is about to end for the next scrape of its successors.
 pub(super) fn pass_on_admissions(shared: &Shared, entry: &ScheduleEntry, job: &Job) {
     // The successor of an assigned target inherits its claim, and gets this state in the handover.
-    if job.config.ownership == Ownership::Assigned {
+    if entry.target.is_assigned(&job.config) {
         return;
     }
     let Some(snapshot) = entry.admissions() else { return };

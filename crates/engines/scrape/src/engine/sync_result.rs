@@ -5,7 +5,7 @@ use key_map::KeyMap;
 /// The result of applying a list of discovered targets.
 #[derive(Debug, Default)]
 pub struct SyncResult {
-    /// The distinct target keys, each with its interval in milliseconds.
+    /// The distinct keys of the targets that are not local, each with its interval in milliseconds.
     pub keys: KeyMap<u64>,
     /// The number of targets. Several targets may share a key.
     pub targets: usize,

@@ -7,6 +7,7 @@ use hashbrown::HashSet;
 use key_map::KeyMap;
 
 use crate::engine::ids::{ClaimKey, SortKey};
+use crate::engine::key_index::KeyIndex;
 use crate::engine::stub::{StubFactory, TargetStub};
 use crate::settings::Config;
 use crate::target::Target;
@@ -15,7 +16,7 @@ use crate::target::Target;
 #[derive(Clone, Debug, Default)]
 pub struct TargetList {
     by_key: KeyMap<KeyTargets>,
-    intervals_ms: KeyMap<u64>,
+    index: KeyIndex,
     len: usize,
 }
 
@@ -70,7 +71,7 @@ impl TargetList {
             targets.extend(previous.iter().filter(|target| !removed.contains(&target.place)).cloned());
 
             self.len = self.len - previous.len() + targets.len();
-            self.intervals_ms.set(key.0, targets.first().map(|target| target.interval_ms()));
+            self.index.set(key, targets.first().map(Arc::as_ref));
             self.by_key.set(key.0, KeyTargets::new(targets));
         }
     }
@@ -109,9 +110,15 @@ impl TargetList {
         self.by_key.iter().map(|(key, targets)| (ClaimKey(*key), targets.as_slice()))
     }
 
-    /// Returns the distinct keys, each with its interval in milliseconds.
-    pub(super) fn keys(&self) -> KeyMap<u64> {
-        self.intervals_ms.clone()
+    /// Returns the distinct keys.
+    #[must_use]
+    pub const fn keys(&self) -> &KeyIndex {
+        &self.index
+    }
+
+    /// Returns the targets of a key unless they are local, in which case no claim affects them.
+    pub(super) fn of_claim(&self, key: ClaimKey) -> &[Arc<TargetStub>] {
+        if self.index.local().get(key.0).is_some() { &[] } else { self.of_key(key) }
     }
 
     /// Returns the targets of one key.

@@ -80,7 +80,7 @@ impl ScrapeTask {
     async fn restore_admissions(&mut self) {
         if self.scrape_state.last_start.is_none()
             && let Some(pending) =
-                self.shared.deps.slots.pending_admissions(self.scrape_state.target.claim_key())
+                self.shared.deps.slots.pending_admissions(self.scrape_state.target.source())
         {
             self.shared.cancel.run_until_cancelled(pending).await;
         }
@@ -199,7 +199,7 @@ impl ScrapeTask {
         let key = self.scrape_state.target.claim_key();
 
         // If this node is partitioned, another node may be writing valid samples for the target.
-        if error.as_ref().is_some_and(may_be_network_failure) {
+        if error.as_ref().is_some_and(may_be_network_failure) && !self.scrape_state.target.is_local() {
             let failure =
                 DeferredFailure { start, end: start + elapsed, batches: std::mem::take(&mut batches) };
             shared.deferred.push(&shared, key, failure);
@@ -254,7 +254,7 @@ impl ScrapeTask {
         series.inherit(layout.clone(), ScrapeTime::from_millis(self.timestamp));
         let mut batches = without(markers, |ended| layout.iter().any(|live| live.iter().eq(ended.iter())));
 
-        batches.push(Batch::new(target.key, layout.clone(), self.timestamp, [1.0]));
+        batches.push(Batch::new(target.source(), layout.clone(), self.timestamp, [1.0]));
         batches
     }
 

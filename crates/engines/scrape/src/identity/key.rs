@@ -1,7 +1,7 @@
 //! The key of a target, which determines its node in a cluster.
 //!
 //! The key is a hash of what is scraped, not of the series labels. Labels that differ between nodes, such as
-//! the host name, therefore do not change the key.
+//! the host name, therefore do not change the key, unless its [scope](super::KeyScope) adds them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub struct KeyLabels {
 /// Describes a target to [`crate::Slots::aliases`], which recognizes it by this after its key has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct KeyHint {
-    /// Hash of the series labels, without the replica label.
+    /// Hash of the series labels, without the replica label, and of the scope.
     pub series: u64,
     /// Hash of the URL path.
     pub path: u64,

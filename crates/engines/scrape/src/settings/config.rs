@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use net::ClassifiedError;
 
 use super::protocol::{Escaping, ScrapeProtocol};
 use super::rules::Rules;
-use crate::identity::KeyLabels;
+use crate::identity::{KeyLabels, KeyScopes};
 
 /// The default of `--scrape.max-body-size`, the limit of a decoded body: 256 MiB.
 pub const DEFAULT_MAX_BODY_SIZE: u64 = 256 << 20;
@@ -56,6 +57,8 @@ pub struct Config {
     pub ownership: Ownership,
     /// The labels from which target keys are computed.
     pub key_labels: KeyLabels,
+    /// Which nodes share each target. Without it, all have [`KeyScope::Cluster`](crate::KeyScope::Cluster).
+    pub key_scopes: Option<Arc<dyn KeyScopes>>,
     /// A label added to all series in addition to the target's labels. It distinguishes the replicas of a
     /// job.
     pub replica: Option<(String, String)>,
@@ -86,6 +89,7 @@ impl Default for Config {
             failure_log: None,
             ownership: Ownership::All,
             key_labels: KeyLabels::default(),
+            key_scopes: None,
             replica: None,
             replica_rank: 0,
         }
@@ -98,7 +102,7 @@ pub enum Ownership {
     /// All of them.
     #[default]
     All,
-    /// The targets assigned with [`Engine::own`](crate::Engine::own).
+    /// The targets assigned with [`Engine::own`](crate::Engine::own), and those that only this node can scrape.
     Assigned,
 }
 
@@ -188,6 +192,7 @@ impl Config {
             failure_log: None,
             ownership: Ownership::All,
             key_labels: KeyLabels::default(),
+            key_scopes: None,
             ..self.clone()
         }
     }

@@ -22,9 +22,11 @@ use syntax::Secret;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::identity::label_names::{ADDRESS, INTERVAL, JOB, METRICS_PATH, PARAM, SCHEME, UNIX_SOCKET};
-use crate::identity::{KeyHint, KeyParts, TargetId, redact_value, redacted_url, url};
+use crate::identity::{
+    KeyHint, KeyParts, KeyScope, TargetId, TargetLocation, redact_value, redacted_url, url,
+};
 use crate::series::HistogramForms;
-use crate::settings::{Config, NameValidation};
+use crate::settings::{Config, NameValidation, Ownership};
 use status::StatusCell;
 pub use status::{Health, TargetStatus};
 
@@ -87,10 +89,13 @@ pub enum TargetError {
 /// A target that can be scraped.
 #[derive(Debug, Clone)]
 pub struct Target {
-    /// A stable hash of what is scraped; see [`crate::KeyLabels`]. It is the same on every node, regardless
-    /// of other labels. It identifies the key's targets in the cluster, and is the routing key of their
-    /// batches.
+    /// A stable hash of what is scraped; see [`crate::KeyLabels`]. It is the same on the nodes of its scope,
+    /// and identifies the key's targets in the cluster.
     pub key: u64,
+    /// The nodes that can scrape the target in place of this one.
+    pub scope: KeyScope,
+    /// The part of the key that comes from the scope.
+    salt: u64,
     /// The ID of the component whose claim domain it has inherited, if that is not its own component.
     pub domain: Option<Arc<str>>,
     /// The ID within the job: a stable hash of the series labels. If targets have the same labels, a counter
@@ -183,8 +188,14 @@ impl Target {
             labels: &labels,
             discovered,
         };
-        let key = parts.key(&config.key_labels);
         let id = TargetId(labels.stable_hash());
+
+        let has_unix_socket = discovered.get(UNIX_SOCKET).is_some();
+        let probed = params.get("target").and_then(|values| values.first().copied());
+        let location = TargetLocation { address, path, has_unix_socket, probed };
+        let scope = config.key_scopes.as_ref().map(|scopes| scopes.of(&location)).unwrap_or_default();
+        let salt = scope.salt(series_hash(&labels, id, config));
+        let key = parts.key(&config.key_labels) ^ salt;
 
         // A copy has the exact size, whereas an allocator may not shrink a buffer.
         let url = url.as_str().into();
@@ -192,13 +203,15 @@ impl Target {
         let status = Arc::default();
         Ok(Self {
             key,
+            scope,
+            salt,
             domain: None,
             id,
             labels,
             label_warning,
             discovered: source,
             address: address_start as u32..(address_start + address.len()) as u32,
-            has_unix_socket: discovered.get(UNIX_SOCKET).is_some(),
+            has_unix_socket,
             zone: OnceLock::new(),
             url,
             secret_url,
@@ -267,6 +280,25 @@ impl Target {
         ClaimKey(self.key)
     }
 
+    /// Returns the routing key of the target's batches. The scope does not affect it, so samples stay in order
+    /// with a backlog from before the destination, the release or the `clustering` block changed.
+    #[must_use]
+    pub const fn source(&self) -> u64 {
+        self.key ^ self.salt
+    }
+
+    /// Returns whether this node scrapes the target without a claim, although the cluster assigns others of
+    /// its job.
+    #[must_use]
+    pub const fn is_local(&self) -> bool {
+        matches!(self.scope, KeyScope::Node)
+    }
+
+    /// Returns whether the cluster decides which node scrapes the target.
+    pub(crate) fn is_assigned(&self, config: &Config) -> bool {
+        config.ownership == Ownership::Assigned && !self.is_local()
+    }
+
     /// Returns whether the targets are equal apart from their status.
     pub(crate) fn is_same(&self, other: &Self) -> bool {
         self.discovered == other.discovered && self.is_scraped_like(other)
@@ -276,6 +308,8 @@ impl Target {
     pub(crate) fn is_scraped_like(&self, other: &Self) -> bool {
         let Self {
             key,
+            scope,
+            salt: _,
             domain,
             id,
             labels,
@@ -295,22 +329,30 @@ impl Target {
         } = self;
         (key, domain, id, interval, timeout, histograms)
             == (&other.key, &other.domain, &other.id, &other.interval, &other.timeout, &other.histograms)
-            && *series_limit == other.series_limit
+            && (*series_limit, *scope) == (other.series_limit, other.scope)
             && self.unix_socket() == other.unix_socket()
             && (labels, label_warning, url, secret_url)
                 == (&other.labels, &other.label_warning, &other.url, &other.secret_url)
     }
 }
 
-/// Returns the identity of a target that has no alias yet.
+/// Returns the identity of a target that has no alias yet, without its scope.
 pub(crate) fn key_hint(target: &Target, discovered: &LabelsBuilder, config: &Config) -> KeyHint {
     KeyHint {
-        series: match &config.replica {
-            Some((replica, _)) => target.labels.stable_hash_of(|name| name != replica),
-            None => target.id.0,
-        },
+        series: series_hash(&target.labels, target.id, config),
         path: xxh3_64(discovered.get(METRICS_PATH).unwrap_or(&config.metrics_path).as_bytes()),
     }
+}
+
+/// Hashes the labels of a target without the replica label. `id` is the hash of all of them.
+fn series_hash(labels: &Labels, id: TargetId, config: &Config) -> u64 {
+    config.replica.as_ref().map_or(id.0, |(replica, _)| labels.stable_hash_of(|name| name != replica))
+}
+
+/// Returns the [source](Target::source) of a target of which only the key and the labels are known.
+pub(crate) fn source_of_unknown(key: ClaimKey, labels: &Labels, config: &Config) -> u64 {
+    let scope = config.key_scopes.as_ref().map(|scopes| scopes.of_remote()).unwrap_or_default();
+    key.0 ^ scope.salt(series_hash(labels, TargetId(labels.stable_hash()), config))
 }
 
 /// Returns whether the URL is an HTTP or HTTPS URL with a host and, if it has a port, a valid one.

@@ -44,6 +44,11 @@ pub trait Slots: Send + Sync {
     /// The offset of a key's slots within its interval, in milliseconds. Must be the same on every node.
     fn phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64;
 
+    /// Like [`Self::phase_ms`], for a [local](Target::is_local) target. It can differ between nodes.
+    fn local_phase_ms(&self, key: ClaimKey, interval_ms: u64) -> u64 {
+        self.phase_ms(key, interval_ms)
+    }
+
     /// Returns whether this node may scrape in a slot. Each target of the key calls it just before its
     /// scrape, at most once per slot. If it returns false, the slot is skipped.
     fn begin(&self, key: ClaimKey, slot: SlotNumber) -> bool;
@@ -81,10 +86,10 @@ pub trait Slots: Send + Sync {
         let _ = successor;
     }
 
-    /// Returns a future that the first scrape of a key waits for, while its admitted series are being fetched
+    /// Returns a future that the first scrape of a source waits for, while its admitted series are being fetched
     /// from other nodes.
-    fn pending_admissions(&self, key: ClaimKey) -> Option<PendingAdmissions> {
-        let _ = key;
+    fn pending_admissions(&self, source: u64) -> Option<PendingAdmissions> {
+        let _ = source;
         None
     }
 }
@@ -92,8 +97,8 @@ pub trait Slots: Send + Sync {
 /// The argument of [`Slots::fetch_predecessor`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StatelessTarget {
-    /// Its current key.
-    pub key: ClaimKey,
+    /// See [`Target::source`].
+    pub source: u64,
     /// See [`model::Slot::target`].
     pub id: u64,
     /// Whether the engine can limit its series.

@@ -32,6 +32,7 @@ pub use write::{open_metrics, text};
 
 use crate::component::{BuildError, Component, RunError};
 use crate::context::{Context, Event, Setup};
+use crate::footprint::Footprint;
 use crate::health::HealthCell;
 use crate::serve::{ComponentHttp, HttpReply, HttpRequest};
 use crate::target::Target;
@@ -64,6 +65,9 @@ pub trait Exporter: Sized + Send + Sync + 'static {
     const ALTERNATIVE: Option<&'static str> = None;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
+
+    /// See [`Component::declare_footprint`]. The runtime already considers the exporter's [`crate::Replicas`].
+    fn declare_footprint(_arguments: &Self::Arguments, _footprint: &mut Footprint) {}
 
     /// Creates the exporter without sending any requests.
     ///
@@ -166,6 +170,10 @@ impl<E: Exporter> Component for ExporterComponent<E> {
     const ALTERNATIVE: Option<&'static str> = E::ALTERNATIVE;
     type Arguments = E::Arguments;
     type Exports = Exports;
+
+    fn declare_footprint(arguments: &E::Arguments, footprint: &mut Footprint) {
+        E::declare_footprint(arguments, footprint);
+    }
 
     fn build(arguments: E::Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let active = Arc::new(ActiveExporter {
@@ -330,6 +338,12 @@ pub fn target(id: &str, name: &str, instance: &str, memory_addr: &str) -> Target
         ("job", &job),
     ];
     Target(labels.into_iter().collect())
+}
+
+/// Returns the ID of the component that serves the path of a [`target`].
+#[must_use]
+pub fn component_of_path(path: &str) -> Option<&str> {
+    path.strip_prefix("/api/v0/component/")?.strip_suffix("/metrics")
 }
 
 /// Returns `HOSTNAME` if it is set, and the kernel's hostname otherwise, as Alloy does.

@@ -2,7 +2,7 @@
 
 use component::{
     BuildError, Component, Context, Event, Footprint, Input, MetricsReceiver, NoExports, Registration,
-    Replicas, RunError, Setup,
+    Replicas, RunError, Setup, exporter,
 };
 use syntax::{Block, ToValue as _, Value};
 
@@ -35,7 +35,11 @@ impl Component for Source {
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         let director = context.setup().services().get::<Director>().unwrap();
         loop {
-            director.record(format!("group {:?}", context.setup().footprint().group(false)));
+            let footprint = context.setup().footprint();
+            director.record(format!("group {:?}", footprint.group(false)));
+            if let Some(exporter) = footprint.of_exporter("prometheus.exporter.fake.e") {
+                director.record(format!("exporter is shared: {}", exporter.group(false).is_some()));
+            }
             if let Event::Stop(_) = context.next().await {
                 return Ok(());
             }
@@ -43,7 +47,32 @@ impl Component for Source {
     }
 }
 
-static SOURCES: &[Registration] = &[Registration::of::<Source>(Replicas::Clustered(Input::Targets))];
+struct Exporter;
+
+#[derive(Clone, Debug, PartialEq, Block)]
+struct ExporterArguments {
+    servers: Vec<syntax::Secret>,
+}
+
+impl Component for Exporter {
+    const NAME: &'static str = "prometheus.exporter.fake";
+    type Arguments = ExporterArguments;
+    type Exports = exporter::Exports;
+
+    fn build(_: ExporterArguments, _: &Setup) -> Result<(Self, exporter::Exports), BuildError> {
+        Ok((Self, exporter::Exports { targets: Vec::new() }))
+    }
+
+    async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
+        while !matches!(context.next().await, Event::Stop(_)) {}
+        Ok(())
+    }
+}
+
+static SOURCES: &[Registration] = &[
+    Registration::of::<Source>(Replicas::Clustered(Input::Targets)),
+    Registration::of::<Exporter>(Replicas::Exports(Input::Address("servers"))),
+];
 
 async fn start(config: &str) -> Harness {
     let harness = Harness::with(|options| options.families = vec![FAMILIES[0], SOURCES].leak());
@@ -106,4 +135,21 @@ async fn source_is_updated_when_a_file_behind_it_changes() {
     harness.director.send_command("fake.node.file", FakeCommand::Export("b".to_owned().to_value()));
     let groups = groups(&harness).await;
     assert!(groups.len() == 2 && groups[0] != groups[1], "{groups:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn exporter_of_the_own_host_restricts_only_its_own_targets() {
+    for (servers, is_shared) in [(r#"["db:1"]"#, true), (r#"["db:1", "localhost:1"]"#, false)] {
+        let harness = start(&format!(
+            "prometheus.exporter.fake \"e\" {{ servers = {servers} }}\n\
+             declare \"list\" {{\nargument \"x\" {{}}\nexport \"y\" {{ value = argument.x.value }}\n}}\n\
+             list \"l\" {{ x = prometheus.exporter.fake.e.targets }}\n\
+             fake.source \"s\" {{ targets = list.l.y }}"
+        ))
+        .await;
+
+        assert_ne!(groups(&harness).await.pop().unwrap(), "group None");
+        let recorded = harness.director.events_of(&["exporter"]).pop();
+        assert_eq!(recorded, Some(format!("exporter is shared: {is_shared}")));
+    }
 }

@@ -162,15 +162,6 @@ impl<'a> Module<'a> {
 
     /// Returns `start` and all components that it reaches through `attribute`, or `None` if any is unknown.
     fn chain<'m>(&'m self, start: &'m Component<'a>, attribute: &str) -> Option<Vec<&'m Component<'a>>> {
-        self.follow(start, |component| component.references_in(attribute))
-    }
-
-    /// Returns `start` and all components that it reaches through `references`, or `None` if any is unknown.
-    fn follow<'m>(
-        &'m self,
-        start: &'m Component<'a>,
-        references: impl Fn(&Component<'a>) -> Vec<Reference>,
-    ) -> Option<Vec<&'m Component<'a>>> {
         let mut visited = BTreeSet::new();
         let mut chain = Vec::new();
         let mut pending = vec![start];
@@ -184,7 +175,9 @@ impl<'a> Module<'a> {
             }
 
             chain.push(component);
-            for reference in references(component).iter().filter(|reference| !is_concatenation(reference)) {
+            for reference in
+                component.references_in(attribute).iter().filter(|reference| !is_concatenation(reference))
+            {
                 pending.push(self.resolve(reference)?);
             }
         }

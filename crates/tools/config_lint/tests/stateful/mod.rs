@@ -207,29 +207,6 @@ fn only_a_label_that_can_differ_between_nodes_separates_their_series() {
 }
 
 #[test]
-fn node_specific_external_label_is_reported_behind_a_clustered_scrape() {
-    let scrape = |enabled: bool, writer: &str| {
-        format!(
-            "prometheus.scrape \"s\" {{\ntargets = []\nclustering {{ enabled = {enabled} }}\n\
-             forward_to = [prometheus.remote_write.{writer}.receiver]\n}}"
-        )
-    };
-    let by_node = labeled_writer("", "constants.hostname");
-
-    for writer in [&by_node, &labeled_writer("", "sys.env(\"K8S_NODE_NAME\")")] {
-        assert_one(&warnings(&[&scrape(true, "own"), writer]), &["`collector`", "prometheus.scrape.s"]);
-    }
-    for (scrape, writer) in [
-        (scrape(false, "own"), &by_node),
-        (scrape(true, "main"), &by_node),
-        (scrape(true, "own"), &labeled_writer(ALLOWED, "constants.hostname")),
-        (scrape(true, "own"), &labeled_writer("", "sys.env(\"CLUSTER_NAME\")")),
-    ] {
-        assert_eq!(warnings(&[&scrape, writer]), [""; 0], "{scrape}\n{writer}");
-    }
-}
-
-#[test]
 fn shipped_configurations_are_right_in_a_cluster() {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
     let mut paths = Vec::new();

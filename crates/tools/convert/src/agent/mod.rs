@@ -32,13 +32,13 @@ const WINDOWS_FILTER: &str = "windows_certificate_filter";
 /// The replacement for `host_filter`.
 const HOST_FILTER: (&str, &str) = (
     "host_filter",
-    "enable clustering to distribute the targets across nodes, or keep only this host's targets with a \
+    "run a cluster to distribute the targets across nodes, or keep only this host's targets with a \
      relabeling rule",
 );
 
 /// The replacement for `scraping_service`.
 const SCRAPING_SERVICE: (&str, &str) =
-    ("scraping_service", "enable clustering to distribute the targets across nodes");
+    ("scraping_service", "run a cluster to distribute the targets across nodes");
 
 /// The settings that integrations inherit from the `metrics` section.
 struct MetricsDefaults {

@@ -108,19 +108,21 @@ fn convert_instance(mut config: Section, dialect: Dialect, prefix: &str, report:
 }
 
 /// Adds a `clustering` block to the jobs at this key path, and returns their number.
-pub fn enable_clustering(node: &mut Node, key_path: &[&str]) -> usize {
+pub fn add_clustering(node: &mut Node, key_path: &[&str], is_enabled: bool) -> usize {
     match (&mut node.value, key_path) {
-        (Value::List(items), _) => items.iter_mut().map(|item| enable_clustering(item, key_path)).sum(),
+        (Value::List(items), _) => {
+            items.iter_mut().map(|item| add_clustering(item, key_path, is_enabled)).sum()
+        }
         (Value::Map(job), []) => {
             job.inherit(Section::from_pairs([(
                 "clustering",
-                Value::map([("enabled", Value::plain("true"))]),
+                Value::map([("enabled", Value::plain(if is_enabled { "true" } else { "false" }))]),
             )]));
             1
         }
         (Value::Map(section), [next, rest @ ..]) => {
             let inner = section.0.iter_mut().filter(|(key, _)| key == next || *next == "*");
-            inner.map(|(_, node)| enable_clustering(node, rest)).sum()
+            inner.map(|(_, node)| add_clustering(node, rest, is_enabled)).sum()
         }
         _ => 0,
     }

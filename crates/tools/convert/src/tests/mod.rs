@@ -28,14 +28,14 @@ fn assert_contains_all(text: &str, parts: &[&str]) {
 /// Returns the output and the report, without requiring that the output is valid.
 fn attempted(text: &str) -> (String, Vec<String>) {
     let mut report = Report::new(catalog::test_families());
-    let text = convert(text, None, "", Clustering::Disabled, &mut report).unwrap();
+    let text = convert(text, None, "", Clustering::Unspecified, &mut report).unwrap();
 
     (text, report.lines)
 }
 
 fn converted_with(format: Format, text: &str, flags: &str) -> (String, Vec<String>) {
     let mut report = Report::new(catalog::test_families());
-    let text = convert(text, Some(format), flags, Clustering::Disabled, &mut report).unwrap();
+    let text = convert(text, Some(format), flags, Clustering::Unspecified, &mut report).unwrap();
     let source = runtime::Source::text("converted.alloy", &*text);
     let actual = runtime::validate(&source, catalog::test_families(), syntax::Stability::Experimental, "");
     assert!(!actual.diagnostics.has_errors(), "{text}\n{}", actual.diagnostics);
@@ -112,7 +112,7 @@ fn errors_have_source_line_numbers() {
                 - {target_label: a}\n  - {regex: '(', action: keep}\n  scrape_interval: soon\n\
                 - job_name: a\n  file_sd_configs:\n  - {}\n- scheme: http";
     let mut report = Report::new(catalog::test_families());
-    convert(file, None, "", Clustering::Disabled, &mut report).unwrap();
+    convert(file, None, "", Clustering::Unspecified, &mut report).unwrap();
     for expected in [
         "4: prometheus.remote_write.default: \"x\" should be number",
         "10: discovery.relabel.a: error parsing regexp",
@@ -331,7 +331,7 @@ fn omitted_keys_are_reported_with_their_line() {
         "loki.echo \"a\" { }",
         None,
         "",
-        Clustering::Disabled,
+        Clustering::Unspecified,
         &mut Report::new(catalog::test_families()),
     );
     assert!(alloy_syntax.unwrap_err().contains("needs no conversion"));
@@ -346,7 +346,7 @@ fn unsupported_agent_settings_name_their_replacement() {
     assert_contains_all(
         &report.join("\n"),
         &[
-            "line 3: host_filter cannot be converted; enable clustering",
+            "line 3: host_filter cannot be converted; run a cluster",
             "line 6: traces spanmetrics cannot be converted; use otelcol.connector.spanmetrics",
         ],
     );
@@ -503,7 +503,7 @@ fn report_suggests_additions_for_behavior_differences() {
         ),
     ] {
         let mut report = Report::new(catalog::test_families());
-        let text = convert(file, Some(format), "", Clustering::Disabled, &mut report).unwrap();
+        let text = convert(file, Some(format), "", Clustering::Unspecified, &mut report).unwrap();
         assert!(
             !text.contains(absent) && report.lines.concat().contains(expected),
             "{text}{:#?}",
@@ -547,7 +547,8 @@ fn alloys_pairs_are_the_same_byte_for_byte() {
         let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
         let mut report = Report::new(catalog::test_families());
         report.omits_ineffective_defaults = false;
-        let actual = convert(&file, Some(Format::Promtail), "", Clustering::Disabled, &mut report).unwrap();
+        let actual =
+            convert(&file, Some(Format::Promtail), "", Clustering::Unspecified, &mut report).unwrap();
         if actual == expected {
             same += 1;
         } else {

@@ -19,7 +19,7 @@ impl SourceConverter for Converter {
             &mut SourceFiles::of(&self.0),
             None,
             "",
-            Clustering::Disabled,
+            Clustering::Unspecified,
             &mut report,
         )?;
 

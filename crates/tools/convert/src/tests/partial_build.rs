@@ -8,7 +8,7 @@ static METRICS_ONLY: Families =
 /// Returns the errors of a conversion, one per line.
 fn errors(text: &str) -> String {
     let mut report = Report::new(METRICS_ONLY);
-    let error = convert(text, None, "", Clustering::Disabled, &mut report).err();
+    let error = convert(text, None, "", Clustering::Unspecified, &mut report).err();
 
     let reported = report.lines.into_iter().filter(|line| line.starts_with("(Error)"));
     Vec::from_iter(error.into_iter().chain(reported)).join("\n")

@@ -51,7 +51,7 @@ fn enumerations(lists: &Json) -> Vec<(&str, &Json)> {
 /// Converts a configuration, and adds to `problems` the errors that lack a line or a reason.
 fn check(format: Format, config: &Json, setting: &str, problems: &mut Vec<String>) -> Outcome {
     let mut report = Report::new(catalog::test_families());
-    let text = convert(&config.to_string(), Some(format), "", Clustering::Disabled, &mut report).unwrap();
+    let text = convert(&config.to_string(), Some(format), "", Clustering::Unspecified, &mut report).unwrap();
 
     for line in report.lines.iter().filter(|line| line.starts_with("(Error)")) {
         if line.contains(NO_EQUIVALENT) || !line.starts_with("(Error) line 1: ") {

@@ -88,7 +88,7 @@ pub struct FleetConfig {
     pub notes: Vec<String>,
     /// The differences from the real configuration that affect the result.
     pub warnings: Vec<String>,
-    /// The components that lack clustering, which the test enables.
+    /// The components that disable clustering, which the test enables.
     pub unclustered: Vec<String>,
     /// The files that placeholders replace, each with the component that reads it.
     pub absent_files: Vec<String>,

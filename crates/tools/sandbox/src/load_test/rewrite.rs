@@ -386,7 +386,8 @@ impl Rewriter<'_> {
         }
         self.note(block, location, "runs with clustering enabled");
 
-        if self.runs(location) && !self.inventory.flow.is_local(&block.id()) {
+        let is_disabled = blocks(block, "clustering").next().is_some();
+        if is_disabled && self.runs(location) && !self.inventory.flow.is_local(&block.id()) {
             self.summary.unclustered.insert(block.id());
         }
     }

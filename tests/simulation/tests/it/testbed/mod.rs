@@ -6,6 +6,7 @@ mod peers;
 mod process;
 mod receiver;
 mod storage;
+pub mod stored;
 mod surroundings;
 mod targets;
 pub mod traces;
@@ -59,6 +60,8 @@ pub struct Options {
     pub traffic: bool,
     /// Whether the nodes run the pipeline of [`traces`] instead.
     pub traces: bool,
+    /// Whether the nodes run the configuration of [`stored::StoredSeries`] instead, and write there.
+    pub stored: bool,
     pub crash: Crash,
     pub denial: Denial,
     pub slow_link: SlowLink,
@@ -89,6 +92,7 @@ impl Default for Options {
             aggregation: false,
             traffic: false,
             traces: false,
+            stored: false,
             crash: Crash::Process,
             denial: Denial::Status(401),
             slow_link: SlowLink::Distant,
@@ -115,6 +119,7 @@ pub struct SimulatedCluster {
     surroundings: Arc<Surroundings>,
     backend: Arc<Backend>,
     pub totals: Arc<traffic::Totals>,
+    pub stored: Arc<stored::StoredSeries>,
     aggregates: Option<AggregateCheck>,
     network: Network,
     pods: Arc<Pods>,
@@ -128,6 +133,7 @@ impl SimulatedCluster {
     pub fn new(schedule: &Schedule, options: Options) -> Self {
         let interval = Duration::from_millis(schedule.interval_ms);
         let totals = Arc::new(traffic::Totals::default());
+        let stored = Arc::new(stored::StoredSeries::default());
         let backend = Arc::new(Backend::default());
         let aggregates = options
             .aggregation
@@ -140,6 +146,8 @@ impl SimulatedCluster {
             scrapes: Mutex::default(),
             receiver: if options.traffic {
                 Endpoint::new(totals.clone())
+            } else if options.stored {
+                Endpoint::new(stored.clone())
             } else {
                 Endpoint::new(backend.clone())
             },
@@ -156,6 +164,7 @@ impl SimulatedCluster {
             surroundings,
             backend,
             totals,
+            stored,
             aggregates,
             network,
             pods: Arc::default(),
@@ -249,6 +258,9 @@ impl SimulatedCluster {
     fn config(&self) -> String {
         if self.surroundings.options.traces {
             return self.traces().config.lock().clone();
+        }
+        if self.surroundings.options.stored {
+            return self.stored.config.lock().clone();
         }
         if self.surroundings.options.traffic {
             return traffic::config(self.schedule.interval_ms);

@@ -27,9 +27,9 @@ pub fn discovered(number: usize) -> Target {
     Target([("__address__", address.as_str()), ("instance", instance.as_str())].into_iter().collect())
 }
 
-/// Returns the number of the target with this host name or `instance` label.
+/// Returns the number of the target with this host name, loopback address or `instance` label.
 pub fn number(instance: &str) -> usize {
-    instance.trim_start_matches("target-").parse().unwrap()
+    instance.trim_start_matches("target-").trim_start_matches("127.0.0.").parse().unwrap()
 }
 
 impl Transport for Uplink {

@@ -32,13 +32,16 @@ impl TargetRef {
         self.key == other.key && self.id == other.id && self.pool == other.pool
     }
 
-    /// Finds the target among those that this node scrapes.
+    /// Finds the target among those that this node scrapes. A source in place of the key matches the target in
+    /// any sharing group.
     pub(crate) fn find_owned(&self, api: &Api) -> Result<(Arc<Target>, JobInspector), String> {
         let not_owned = || format!("{} does not scrape the target now", api.name);
         let (local, inspector) = api.targets.inspect(&self.pool).ok_or_else(not_owned)?;
 
-        let owned =
-            local.targets.into_iter().filter(|target| target.key == self.key && target.status().owned);
+        let owned = local
+            .targets
+            .into_iter()
+            .filter(|target| [target.key, target.source()].contains(&self.key) && target.status().owned);
         let target = owned.max_by_key(|target| (*target.url == *self.url, target.slot_target() == self.id));
         Ok((target.ok_or_else(not_owned)?, inspector))
     }

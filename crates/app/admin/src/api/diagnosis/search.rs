@@ -109,7 +109,7 @@ impl Match {
             target: TargetRef::new(&pool.pool, &target),
             instance: instance(&target.discovered.to_builder()),
             owner: Ok(api.name.to_string()),
-            claim_domain: pool.is_shared.then(|| targets::claim_domain(&pool.pool, &target)),
+            claim_domain: pool.shares(&target).then(|| targets::claim_domain(&pool.pool, &target)),
             source: Some(stub.discovered().clone()),
         }
     }

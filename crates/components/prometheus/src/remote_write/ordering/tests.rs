@@ -627,7 +627,11 @@ impl scrape::TargetSource for UnsharedTarget {
     }
 
     fn keys(&self) -> scrape::TargetKeys {
-        scrape::TargetKeys { is_shared: false, keys: [(TARGET, 1_000)].into_iter().collect() }
+        scrape::TargetKeys {
+            is_shared: false,
+            keys: [(TARGET, 1_000)].into_iter().collect(),
+            ..Default::default()
+        }
     }
 }
 

@@ -83,6 +83,7 @@ impl ReplicaClaims {
             messages: sender,
             weigher: Arc::new(ownership::weigher(engine.clone())),
             locator: Arc::new(move || zone_source.zones()),
+            sources: KeyMap::default(),
         };
         let changes = keys.pool.changes.clone();
         let (domains, key_domains, releases) = Default::default();
@@ -103,6 +104,8 @@ impl ReplicaClaims {
 
     /// Claims the engine's keys, given with their intervals in milliseconds.
     pub(in crate::scrape) fn set_keys(&mut self, keys: KeyMap<u64>) {
+        self.member.sources = self.engine.known_targets().keys().sources().clone();
+
         let exceptions = self.keys.assignment.lock().exceptions.clone();
         let previous =
             std::mem::replace(&mut self.published, PublishedKeys { intervals_ms: keys, exceptions });

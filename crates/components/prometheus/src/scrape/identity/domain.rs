@@ -10,6 +10,7 @@ use cluster::slots::SlotNumber;
 use cluster::{ClaimEvent, ClaimKey, Claims, Cluster, StartEvent};
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use key_map::KeyMap;
 use parking_lot::Mutex;
 use scrape::ReleasedState;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -50,6 +51,8 @@ pub(super) struct Member {
     pub(super) messages: mpsc::Sender<DomainMessage>,
     pub(super) weigher: Reporter<u64>,
     pub(super) locator: Reporter<Name>,
+    /// The sources of the keys that depend on a sharing group, by key.
+    pub(super) sources: KeyMap<u64>,
 }
 
 #[derive(Default)]
@@ -201,6 +204,11 @@ impl Router {
         let is_in_transfer = |key: u64| self.deferred.contains_key(&key);
         let reconciled = self.shared.routes.lock().reconcile(now, linger, is_in_transfer);
         self.linger_deadline = reconciled.linger_deadline;
+
+        let sources: Vec<KeyMap<u64>> =
+            self.shared.members.lock().values().map(|member| member.sources.clone()).collect();
+        self.claims.allow_different_keys(sources.iter().any(|sources| !sources.is_empty()));
+        self.claims.set_sources(move |key| sources.iter().find_map(|sources| sources.get(key.0).copied()));
         self.claims.set_key_set(reconciled.keys);
         reconciled.moved
     }

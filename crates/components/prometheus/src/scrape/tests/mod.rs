@@ -245,7 +245,9 @@ async fn node_with(
     let queue = MockQueue::default();
     let cluster = cluster_node(network, name, last_octet, peers);
     let to = receiver(queue.clone());
-    let labels = [("__address__", address), ("host", name)].into_iter().collect();
+    // Nodes would not share a loopback address to which they give different labels.
+    let labels = [("__address__", "remote.invalid:80"), ("host", name)].into_iter().collect();
+    let extra = &format!("{extra}\nproxy_url = \"http://{address}\"");
     let task = spawn_component(
         &cluster,
         Arguments { targets: vec![Target(labels)].into(), ..arguments_with(address, &to, extra) },

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::PeerCall;
 use cluster::ownership::Phase;
-use component::exporter::SelfMetrics;
 use tokio::sync::mpsc;
 
 use super::*;
@@ -260,30 +259,6 @@ async fn renamed_component_series_go_stale_on_removal() {
     nodes.wait_for_scrapes(2).await;
     nodes.load(0, &[]);
     wait_until(|| nodes.up_samples().1 == TARGETS).await;
-}
-
-#[tokio::test]
-async fn clustered_scrape_of_host_exporter_is_reported() {
-    let cluster = cluster_node(&Network::new(), "a", 1, &[]);
-    let self_metrics =
-        SelfMetrics { exposition: Arc::new(bytes::Bytes::new), memory_addr: "127.0.0.1:1".into() };
-    let services = Services::default().with(cluster).with(self_metrics);
-    let to = receiver(MockQueue::default());
-    for (kind, extra, is_reported) in [
-        ("unix", "", true),
-        ("redis", "", false),
-        ("unix", "clustering {\nenabled = false\n}", false),
-        ("unix", "clustering {\nenabled = true\nincluded_labels = [\"instance\"]\n}", false),
-    ] {
-        let name = format!("prometheus.exporter.{kind}");
-        let exporter = component::exporter::target(&format!("{name}.x"), &name, "host", "127.0.0.1:1");
-        let setup = Setup::detached("prometheus.scrape.x", Path::new("/nowhere"), services.clone());
-        let arguments = Arguments { targets: vec![exporter].into(), ..arguments_with("unused", &to, extra) };
-        let (mut scrape, _) = Scrape::build(arguments, &setup).unwrap();
-        scrape.report_health(&scrape.overviews(), &setup);
-        let message = setup.health().get().message;
-        assert_eq!(message.contains("prometheus.exporter.unix.x is host-specific"), is_reported, "{message}");
-    }
 }
 
 struct AnyClaimQuery;

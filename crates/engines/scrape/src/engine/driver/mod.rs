@@ -295,7 +295,8 @@ impl Driver {
         let id = stub.id();
         let slots = &*self.shared.deps.slots;
         let first_slot = self.first_unscraped_slot.get(&stub.claim_key()).copied();
-        let should_own = self.job.config.ownership == Ownership::All || first_slot.is_some();
+        let should_own =
+            self.job.config.ownership == Ownership::All || stub.is_local() || first_slot.is_some();
         if !should_own && !self.entries.contains_key(&id) {
             // It can have inherited the status of a version that was forgotten since.
             self.unpin(stub);
@@ -409,7 +410,7 @@ impl Driver {
     fn stop_scraping_key(&mut self, key: ClaimKey) {
         let targets = self.targets.clone();
         let mut stopped_count = 0;
-        for target in targets.of_key(key) {
+        for target in targets.of_claim(key) {
             stopped_count += usize::from(self.stop_scraping(target.id()));
         }
         self.flush_if_stopped(stopped_count);
@@ -449,7 +450,7 @@ impl Driver {
                 release.add(&mut entry);
             }
             release.handovers.extend(self.leaving.take_orphans(key));
-            for target in self.targets.of_key(key) {
+            for target in self.targets.of_claim(key) {
                 if let Some(entry) = self.entries.get_mut(&target.id()).filter(|entry| entry.owned) {
                     release.add(entry);
                 }

@@ -13,6 +13,7 @@ use crate::engine::task::forward_batches;
 use crate::identity::TargetId;
 use crate::settings::Ownership;
 use crate::target::continuation::EndedTarget;
+use crate::target::source_of_unknown;
 
 impl Driver {
     /// Removes a target that has left the set.
@@ -48,7 +49,7 @@ impl Driver {
 
         // If the key remains, no other node will take over the removed target.
         let awaits_takeover =
-            self.job.config.ownership == Ownership::Assigned && self.targets.of_key(key).is_empty();
+            entry.target.is_assigned(&self.job.config) && self.targets.of_key(key).is_empty();
         if awaits_takeover {
             self.leaving.add(key, id);
         }
@@ -105,7 +106,7 @@ impl Driver {
 
         let now = self.now();
         let targets = self.targets.clone();
-        for stub in targets.of_key(key) {
+        for stub in targets.of_claim(key) {
             let id = stub.id();
             if self.entries.get(&id).is_some_and(|entry| entry.owned && !entry.has_no_series()) {
                 self.remove_target(id);
@@ -117,7 +118,8 @@ impl Driver {
     pub(super) fn end_orphans(&mut self, key: ClaimKey) {
         for orphan in self.leaving.take_orphans(key) {
             let ended = EndedTarget { key: key.0, labels: &orphan.labels, url: None };
-            forward_markers(&self.shared, &ended, orphan.end(key, self.now(), &self.job));
+            let source = source_of_unknown(key, &orphan.labels, &self.job.config);
+            forward_markers(&self.shared, &ended, orphan.end(source, self.now(), &self.job));
         }
     }
 

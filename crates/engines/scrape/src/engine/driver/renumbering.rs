@@ -7,7 +7,6 @@ use super::Driver;
 use crate::engine::entry::ScheduleEntry;
 use crate::engine::stub::{TargetStub, UrlHash};
 use crate::identity::TargetId;
-use crate::settings::Ownership;
 use crate::target::continuation::EndedTarget;
 
 impl Driver {
@@ -50,8 +49,8 @@ impl Driver {
         }
 
         let ended = EndedTarget::new(&entry.target);
-        let may_be_on_another_node = self.job.config.ownership == Ownership::Assigned
-            && entry.target.claim_key() != target.claim_key();
+        let may_be_on_another_node =
+            entry.target.is_assigned(&self.job.config) && entry.target.claim_key() != target.claim_key();
         may_be_on_another_node || self.shared.current.lock().builder.continuing_targets(&ended).len() > 1
     }
 

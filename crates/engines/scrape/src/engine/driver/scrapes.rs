@@ -47,7 +47,7 @@ impl Driver {
         }
 
         let key = entry.target.claim_key();
-        if !self.shared.deps.slots.begin(key, slot) {
+        if !entry.target.is_local() && !self.shared.deps.slots.begin(key, slot) {
             self.shared.deps.metrics.slots_denied.inc();
             return;
         }

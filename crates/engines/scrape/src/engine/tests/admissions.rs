@@ -240,7 +240,7 @@ async fn predecessor_is_requested_for_each_target_without_state() {
     let joining: Labels = [("__address__", "t"), ("instance", "joining")].into_iter().collect();
     let request_for = |labels: &Labels| {
         let target = Target::new(labels, &config()).unwrap();
-        StatelessTarget { key: target.claim_key(), id: target.id.0, has_series_limit: true }
+        StatelessTarget { source: target.source(), id: target.id.0, has_series_limit: true }
     };
 
     let previous = Node::new(2, 0);

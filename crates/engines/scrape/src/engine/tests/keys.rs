@@ -118,7 +118,7 @@ async fn release_waits_for_all_running_scrapes() {
     harness.advance_to(3.7).await;
     let released = harness.engine.release(key("t"), 1 << 20).await;
     assert_eq!(harness.clock.now_ms() - EPOCH, 5500, "the slowest of the three scrapes takes 3s");
-    let handovers = crate::Handover::decode(&released.state.unwrap()).unwrap();
+    let handovers = Handover::decode(&released.state.unwrap()).unwrap();
     assert_eq!(handovers.iter().map(|target| target.live.len()).collect::<Vec<_>>(), [1, 1, 1]);
     assert_eq!((harness.take_samples().len(), harness.engine.overview().owned), (6, 0));
 }

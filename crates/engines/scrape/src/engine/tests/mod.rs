@@ -173,7 +173,7 @@ impl Slots for QuarterPhaseSlots {
         self.successors.lock().push(successor);
     }
 
-    fn pending_admissions(&self, _key: ClaimKey) -> Option<crate::PendingAdmissions> {
+    fn pending_admissions(&self, _source: u64) -> Option<crate::PendingAdmissions> {
         let fetch_time = (*self.fetch_time.lock())?;
         Some(Box::pin(tokio::time::sleep(fetch_time)))
     }

@@ -1,24 +1,22 @@
-//! Warns about a source that sends the same data from every node of a cluster, and runs the other lints that
-//! apply only in a cluster.
+//! Warns about a source that the nodes of a cluster cannot share, and runs the other lints that apply only in a
+//! cluster.
 //!
 //! The components declare what replicas do with them ([`Replicas`]). A warning needs evidence: whatever may
-//! differ between nodes, such as a variable in a selector, is assumed to restrict a source to its node.
+//! differ between nodes, such as a variable in an address, is assumed to restrict a source to its node.
 
-mod external_labels;
-mod input;
 mod senders;
 mod stateful;
 mod writers;
 
 use std::collections::HashSet;
 
-use component::Replicas;
+use component::{Input, Replicas, may_be_own_host};
 use syntax::Diagnostic;
 use syntax::ast::{Body, Expr, ExprKind, File};
 
 use super::{Component, Module};
 use crate::replica_label::{is_clustered, names_node};
-use crate::{Deployment, Environment};
+use crate::{Deployment, Environment, string_attribute};
 
 /// The comment that exempts a component from these warnings, also if it has no `clustering` block to disable.
 const ALLOW_DUPLICATES: &str = "collector:allow-duplicates";
@@ -39,40 +37,24 @@ pub(super) fn lint(
 
     stateful::lint(module, files, environment, warnings);
     writers::lint(module, files, environment, warnings);
-    external_labels::lint(module, files, warnings);
 
     for source in &module.components {
-        let warning = match environment.registration(&source.name).map(|registration| registration.replicas) {
-            Some(Replicas::Clustered(_)) if source.nested("clustering").next().is_none() => {
-                missing_block(source)
-            }
-            Some(Replicas::Unshared(_)) if !source.has_comment(files, ALLOW_DUPLICATES) => unshared(source),
-            _ => continue,
-        };
+        let replicas = environment.registration(&source.name).map(|registration| registration.replicas);
+        let Some(Replicas::Unshared(Input::Address(argument))) = replicas else { continue };
 
-        if input::is_same_on_all_nodes(module, source, environment)
-            && has_same_output(module, source, environment)
-        {
-            warnings.push(warning);
+        let is_remote =
+            string_attribute(source.body(), argument).is_some_and(|(_, host)| !may_be_own_host(&host));
+        let has_output = source.outputs().iter().any(|output| !syntax::references(&output.value).is_empty());
+        if is_remote && has_output && !source.has_comment(files, ALLOW_DUPLICATES) {
+            warnings.push(unshared(source));
         }
     }
 }
 
-fn missing_block(source: &Component<'_>) -> Diagnostic {
-    let message = format!(
-        "{} has no `clustering` block, so every node of a cluster sends the same {}",
-        source.id,
-        items(source)
-    );
-
-    source.warning(message, "add `clustering { enabled = true }`, or `enabled = false` if this is intended")
-}
-
 fn unshared(source: &Component<'_>) -> Diagnostic {
     let message = format!(
-        "{} reads a remote server and cannot share the work, so every node of a cluster sends the same {}",
-        source.id,
-        items(source)
+        "{} reads a remote server and cannot share the work, so every node of a cluster sends the same data",
+        source.id
     );
     let help = format!(
         "run it in a collector outside the cluster, or add the comment `// {ALLOW_DUPLICATES}` inside the block \
@@ -80,45 +62,6 @@ fn unshared(source: &Component<'_>) -> Diagnostic {
     );
 
     source.warning(message, &help)
-}
-
-/// Returns the term for what a source sends.
-fn items(source: &Component<'_>) -> &'static str {
-    match source.name.split('.').next() {
-        Some("prometheus") => "series",
-        Some("loki") => "log lines",
-        Some("pyroscope") => "profiles",
-        _ => "data",
-    }
-}
-
-/// Whether a source sends series. Nodes may scrape the same targets on purpose, each under its own label.
-fn is_scrape(source: &Component<'_>) -> bool {
-    source.is_one_of(&["prometheus."])
-}
-
-/// Whether the data of a source is sent, and without a label that distinguishes the series of the nodes.
-fn has_same_output<'a>(module: &Module<'a>, source: &Component<'a>, environment: Environment) -> bool {
-    if !is_scrape(source) {
-        return source.outputs().iter().any(|output| !syntax::references(&output.value).is_empty());
-    }
-
-    let Some(pipeline) = downstream(module, source) else { return false };
-    let is_writer =
-        |component: &&Component<'_>| component.is_one_of(&["prometheus.remote_write", "otelcol.exporter."]);
-
-    // A custom component or the argument of a module can lead to any labels.
-    pipeline.iter().any(is_writer)
-        && pipeline.iter().all(|component| {
-            environment.registration(&component.name).is_some() && has_constant_labels(component.body())
-        })
-}
-
-/// Returns `source` and all components that its data passes through, or `None` if any is unknown.
-fn downstream<'m, 'a>(module: &'m Module<'a>, source: &'m Component<'a>) -> Option<Vec<&'m Component<'a>>> {
-    module.follow(source, |component| {
-        component.outputs().iter().flat_map(|output| syntax::references(&output.value)).collect()
-    })
 }
 
 /// Whether the external labels and the relabeling rules are the same on all nodes. The URL and the

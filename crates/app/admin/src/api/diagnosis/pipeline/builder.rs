@@ -265,7 +265,7 @@ impl<'a> PipelineBuilder<'a> {
 
     fn limit(&mut self, component: &ComponentInfo, arguments: &limit::Arguments) -> Action {
         let Some((target, config)) = self.scrape else { return Action::Pass };
-        let source = SourceId { key: target.key, replica: config.replica_rank };
+        let source = SourceId { key: target.source(), replica: config.replica_rank };
         let rejected = self.api.inspection.rejected_series(&component.id, source);
 
         let text = format!(
