@@ -65,6 +65,7 @@ mod retry_policy;
 mod rollouts;
 mod rollouts_of_signals;
 mod sdks;
+mod shared_receivers;
 mod stderr;
 mod support;
 mod support_bundle;

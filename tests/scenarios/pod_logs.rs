@@ -16,15 +16,15 @@ use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 const PODS: usize = 12;
 
-fn configuration(api: &str, receiver_port: u16) -> String {
+fn configuration(api: &str, receiver_port: u16, clustering: &str) -> String {
     format!(
         "discovery.kubernetes \"pods\" {{\nrole = \"pod\"\napi_server = \"{api}\"\n}}\n\
          discovery.relabel \"pods\" {{\ntargets = discovery.kubernetes.pods.targets\n\
          rule {{\nsource_labels = [\"__meta_kubernetes_pod_name\"]\ntarget_label = \"pod\"\n}}\n}}\n\
          loki.source.kubernetes \"pods\" {{\ntargets = discovery.relabel.pods.output\nforward_to = [loki.write.out.receiver]\n\
-         client {{\napi_server = \"{api}\"\n}}\nclustering {{\nenabled = true\n}}\n}}\n\
+         client {{\napi_server = \"{api}\"\n}}\n{clustering}\n}}\n\
          loki.source.kubernetes_events \"all\" {{\nforward_to = [loki.write.out.receiver]\n\
-         client {{\napi_server = \"{api}\"\n}}\nclustering {{\nenabled = true\n}}\n}}\n\
+         client {{\napi_server = \"{api}\"\n}}\n{clustering}\n}}\n\
          loki.write \"out\" {{\nendpoint {{\nurl = \"http://127.0.0.1:{receiver_port}/loki/api/v1/push\"\n}}\n}}\n"
     )
 }
@@ -103,7 +103,7 @@ async fn nodes_share_logs_without_loss_or_duplicates_on_join_and_leave() {
     let sink = api_source_config(receiver_port, "loki.echo.log.receiver") + "loki.echo \"log\" { }\n";
     let (receiver, _) = start(dir.path(), "receiver", &sink);
     let mut pods = Pods::start().await;
-    std::fs::write(dir.path().join("config.alloy"), configuration(&pods.server.url(), receiver_port))
+    std::fs::write(dir.path().join("config.alloy"), configuration(&pods.server.url(), receiver_port, ""))
         .unwrap();
     let node = |name: &str, peer: Option<&str>| start_node_in_dir(dir.path(), name, peer, &[], &[]);
     let (first, address) = node("first", None);
@@ -147,7 +147,7 @@ async fn lines_survive_replacement_of_all_nodes_during_outage() {
     let receiver_port = free_port();
     let mut pods = Pods::start().await;
     pods.repeats = false;
-    let configuration = configuration(&pods.server.url(), receiver_port);
+    let configuration = configuration(&pods.server.url(), receiver_port, "clustering { enabled = true }");
     let configuration = configuration.replace("/push\"", "/push\"\nmax_backoff_period = \"1s\"");
     std::fs::write(dir.path().join("config.alloy"), configuration).unwrap();
     // Each node has its own storage, and none of them returns.

@@ -22,8 +22,20 @@ impl Leadership {
     pub fn new(cluster: Option<&Cluster>, component: &str) -> Self {
         let claims =
             cluster.map_or_else(|| Claims::standalone(component), |cluster| cluster.claims(component));
+        Self::claim(claims, LEADER_KEY)
+    }
+
+    /// Like [`Self::new`], but only the nodes with the same `group` compete, so each group has a leader.
+    #[must_use]
+    pub fn in_group(cluster: &Cluster, component: &str, group: u64) -> Self {
+        let claims = cluster.claims(component);
+        claims.allow_different_keys(true);
+        Self::claim(claims, KeySpec { key: group, ..LEADER_KEY })
+    }
+
+    fn claim(claims: Claims, key: KeySpec) -> Self {
         claims.set_kind(KeyKind::Leader);
-        claims.set_keys(vec![LEADER_KEY]);
+        claims.set_keys(vec![key]);
         Self { claims, lease: None }
     }
 

@@ -5,7 +5,7 @@ use component::{Input, Related, Replicas};
 /// Returns the paragraph for the page of a component.
 pub(super) fn paragraph(replicas: Replicas) -> String {
     let condition = match replicas {
-        Replicas::Exports(input) | Replicas::Clustered(input) | Replicas::Unshared(input) => condition(input),
+        Replicas::Exports(input) | Replicas::Clustered(input) => condition(input),
         _ => String::new(),
     };
 
@@ -25,7 +25,6 @@ fn behavior(replicas: Replicas) -> String {
         Replicas::Clustered(_) => {
             "The nodes share the work, unless their inputs, labels or destinations differ."
         }
-        Replicas::Unshared(_) => "The nodes cannot share the work, so each node needs its own input.",
         Replicas::Combined => {
             "The component covers the series of all nodes if `clustering` is enabled, and otherwise only those \
              of its own node."
@@ -108,7 +107,6 @@ mod tests {
             Replicas::Leader => 4,
             Replicas::Routed(_) => 5,
             Replicas::Stateful(_) => 6,
-            Replicas::Unshared(_) => 7,
             Replicas::Local => 8,
         }
     }
@@ -180,9 +178,7 @@ mod tests {
                 assert!(exports().field("targets").or(exports().field("output")).is_some(), "{name}");
             }
 
-            if let Replicas::Exports(input) | Replicas::Clustered(input) | Replicas::Unshared(input) =
-                *replicas
-            {
+            if let Replicas::Exports(input) | Replicas::Clustered(input) = *replicas {
                 let argument = match input {
                     Input::Global => continue,
                     Input::NodeFiltered => "node_filter",
@@ -196,8 +192,8 @@ mod tests {
 
     #[test]
     fn paragraph_names_the_argument_that_makes_a_source_local() {
-        let text = paragraph(Replicas::Unshared(Input::Address("host")));
+        let text = paragraph(Replicas::Clustered(Input::Address("host")));
 
-        assert!(text.contains("cannot share the work") && text.contains("If `host` refers to"), "{text}");
+        assert!(text.contains("share the work") && text.contains("If `host` refers to"), "{text}");
     }
 }

@@ -91,7 +91,26 @@ pub(crate) struct Server {
     pub user: User,
 }
 
+/// What distinguishes the API servers of different clusters.
+pub struct ServerIdentity {
+    /// The URL, without credentials. Pods reach the servers of many clusters at the same one.
+    pub url: String,
+    /// The certificates that verify the server, if they are configured.
+    pub authority: Vec<u8>,
+}
+
 impl Access {
+    /// Identifies the server without contacting it. Returns `None` if it cannot be located.
+    #[must_use]
+    pub fn identity(&self, env: &HostEnvironment) -> Option<ServerIdentity> {
+        let Server { url, client, .. } = self.server(env).ok()?;
+        let tls = client.tls_config;
+        let authority =
+            if tls.ca_file.is_empty() { tls.ca_pem.into_bytes() } else { std::fs::read(tls.ca_file).ok()? };
+
+        Some(ServerIdentity { url: syntax::redact_urls(url.as_str()).into_owned(), authority })
+    }
+
     /// Resolves the server's address and credentials, without contacting it.
     pub(crate) fn server(&self, env: &HostEnvironment) -> Result<Server, ClassifiedError> {
         match self {

@@ -29,7 +29,7 @@ pub mod target;
 mod tracker;
 mod watches;
 
-pub use access::{Access, HostEnvironment};
+pub use access::{Access, HostEnvironment, ServerIdentity};
 pub use admission::shortage_message;
 pub use api::Api;
 pub use arguments::ClientArguments;

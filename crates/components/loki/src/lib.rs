@@ -35,7 +35,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<KafkaSource<source::azure_event_hubs::EventHubs>>(Replicas::Brokered),
     Registration::of::<PushComponent<source::awsfirehose::Firehose>>(Replicas::Local),
     Registration::of::<RemoteSource<source::cloudflare::Cloudflare>>(Replicas::Leader),
-    Registration::of::<RemoteSource<source::docker::Docker>>(Replicas::Unshared(Input::Address("host"))),
+    Registration::of::<RemoteSource<source::docker::Docker>>(Replicas::Clustered(Input::Address("host"))),
     Registration::of::<source::file::File>(Replicas::Local),
     Registration::of::<PushComponent<source::gcplog::GcpLog>>(Replicas::Brokered),
     Registration::of::<source::gelf::Gelf>(Replicas::Local),

@@ -10,8 +10,6 @@ pub enum Replicas {
     Exports(Input),
     /// Each node reads the whole input, unless the `clustering` block divides it.
     Clustered(Input),
-    /// Each node reads the whole input, and the component has no `clustering` block.
-    Unshared(Input),
     /// Each node covers the data that reaches it. With the `clustering` block, the result covers all nodes.
     Combined,
     /// A message broker divides the input among the nodes, as Kafka does in a consumer group.

@@ -5,7 +5,6 @@
 
 #![allow(clippy::unwrap_used)] // a panic fails the test
 
-mod duplicates;
 mod pipelines;
 mod stateful;
 

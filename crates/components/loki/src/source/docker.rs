@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
-use component::{BuildError, ClassifiedError, ProbeEffect, RelabelRules, Setup, Target};
+use component::{
+    BuildError, ClassifiedError, Clustering, Footprint, ProbeEffect, RelabelRules, Setup, Target,
+};
 use docker::{Engine, LogChunk, LogStream, State};
 use model::Labels;
 use net::HttpClientConfig;
@@ -52,6 +54,9 @@ pub struct Arguments {
     /// Has no effect. Stopped containers are checked every 5 s.
     #[syntax(default = Duration::from_secs(60), ignored)]
     pub refresh_interval: Duration,
+    /// Overrides which nodes of a cluster share the logs. Not available in Alloy.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
 }
 
 impl Arguments {
@@ -104,6 +109,14 @@ impl Remote for Docker {
             errors: errors.map_err(BuildError::new)?,
             incomplete: Warning::new(incomplete.map_err(BuildError::new)?, setup.id(), message),
         })
+    }
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        footprint.add_address(&syntax::redact_urls(&arguments.host));
     }
 
     fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {

@@ -4,15 +4,16 @@ use std::collections::HashMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use component::{BuildError, ClassifiedError, Permission, PermissionScope, Setup};
+use component::{
+    BuildError, ClassifiedError, Clustering, Footprint, Locality, Permission, PermissionScope, Setup,
+};
 use go_compat::json::{escape_html, escape_separators};
 use kubernetes::object::Event;
-use kubernetes::{Api, ChangeBatch, Changes, ClientArguments, Query, Watches};
+use kubernetes::{Api, ChangeBatch, Changes, ClientArguments, HostEnvironment, Query, Watches};
 use model::Labels;
 use serde_json::{Map, Value};
 use syntax::{Block, quoted};
 
-use super::kubernetes::Clustering;
 use super::remote::{Batch, Cursor, Line, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 use stages::rfc3339;
@@ -45,7 +46,7 @@ pub struct Arguments {
     /// Connection settings for the Kubernetes API server.
     #[syntax(block)]
     pub client: ClientArguments,
-    /// Distributes the namespaces across the nodes of the cluster.
+    /// Overrides which nodes of a cluster share the namespaces.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -83,8 +84,19 @@ impl Remote for Events {
         Ok(Self { id: setup.id().into() })
     }
 
-    fn is_clustered(arguments: &Arguments) -> bool {
-        arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        // Unlike those of containers, the keys of these logs are the same in every Kubernetes cluster.
+        match arguments.client.access().identity(&HostEnvironment::from_process()) {
+            Some(server) => {
+                footprint.add_address(&server.url);
+                footprint.add("authority", server.authority);
+            }
+            None => footprint.restrict(Locality::Node),
+        }
     }
 
     fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {

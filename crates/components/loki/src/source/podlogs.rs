@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, ClassifiedError, Permission, PermissionScope, Setup};
+use component::{
+    BuildError, ClassifiedError, Clustering, Footprint, Locality, Permission, PermissionScope, Setup,
+};
 use kubernetes::object::{Meta, Namespace, Object, Pod, Resource, nullable};
 use kubernetes::operator::{LabelSelector, Relabeling, relabel_configs};
 use kubernetes::selector::Requirement;
@@ -18,7 +20,7 @@ use serde::Deserialize;
 use syntax::Block;
 use tokio::time::{Instant, sleep_until};
 
-use super::kubernetes::{Clustering, ContainerLog, MetaLabels, split_lines_counter};
+use super::kubernetes::{ContainerLog, MetaLabels, split_lines_counter};
 use super::remote::{Cursor, LogTarget, Remote};
 use crate::LogsReceiver;
 
@@ -47,7 +49,7 @@ pub struct Arguments {
     /// Restricts collection to the pods of one node, for running as a DaemonSet.
     #[syntax(block)]
     pub node_filter: NodeFilter,
-    /// Distributes the logs across the nodes of the cluster.
+    /// Overrides which nodes of a cluster share the logs.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -170,8 +172,14 @@ impl Remote for PodLogsSource {
         })
     }
 
-    fn is_clustered(arguments: &Arguments) -> bool {
-        arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        if !arguments.node_filter.field_selector().is_empty() {
+            footprint.restrict(Locality::Host);
+        }
     }
 
     fn can_reuse_followers(previous: &Arguments, now: &Arguments) -> bool {
@@ -257,8 +265,9 @@ impl Remote for PodLogsSource {
         let failures: Vec<String> = failures.map(|failure| failure.message).collect();
         let is_complete = failures.is_empty()
             && statuses.iter().all(|status| status.is_complete || status.missing().is_some());
+        let delays_admission = arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
         match &self.discovery {
-            Some(status) if is_complete || !Self::is_clustered(arguments) => status.complete(),
+            Some(status) if is_complete || !delays_admission => status.complete(),
             Some(status) => status.incomplete(&failures, targets.len()),
             None => {}
         }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use component::{ClassifiedError, ErrorKind, Stability};
+use component::{ClassifiedError, Clustering, ErrorKind, Footprint, Stability};
 use http::Request;
 use net::{Client, ClientOptions, HttpClientConfig, HttpUrl};
 use otlp::encode::{self, EncodedAttributes, TimeRange};
@@ -32,7 +32,7 @@ pub struct Arguments {
     /// Delay before the first collection.
     #[syntax(default = Duration::from_secs(1))]
     pub initial_delay: Duration,
-    /// Collects on only one node of the cluster. Not available in Alloy.
+    /// Overrides whether only one node of a cluster polls the server. Not available in Alloy.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// The components that receive the metrics.
@@ -47,15 +47,6 @@ impl Arguments {
     fn validate(&self) -> Result<(), String> {
         check_interval(self.collection_interval)
     }
-}
-
-/// Collects on only one node of the cluster.
-#[derive(Block, Clone, Debug, PartialEq)]
-pub struct Clustering {
-    /// Whether only one node polls the server. Enable it if `endpoint` is the same server on all nodes.
-    /// Requires `--cluster.enabled`; otherwise this node always polls.
-    #[syntax(required)]
-    pub enabled: bool,
 }
 
 /// The `otelcol.receiver.nginx` component.
@@ -78,8 +69,12 @@ impl Poll for Nginx {
         Schedule {
             interval: arguments.collection_interval,
             initial_delay: arguments.initial_delay,
-            is_clustered: arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled),
+            clustering: arguments.clustering.clone(),
         }
+    }
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        footprint.add_address(&arguments.endpoint.to_string());
     }
 
     fn output(arguments: &Arguments) -> &Output {

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, Leadership};
 use component::{
-    BuildError, ClassifiedError, Component, Context, FailureLog, Fanout, NoExports, RunError, Setup,
-    Stability, WorkOutcome,
+    BuildError, ClassifiedError, Clustering, Component, Context, FailureLog, Fanout, Footprint, NoExports,
+    RunError, Setup, Sharing, Stability, WorkOutcome,
 };
 use otlp::encode::TimeRange;
 use otlp::{Kind, Origin, Otlp, Part, Telemetry};
@@ -22,8 +22,8 @@ use crate::own_metrics::Identified;
 pub(crate) struct Schedule {
     pub interval: Duration,
     pub initial_delay: Duration,
-    /// Whether only one node of a cluster collects.
-    pub is_clustered: bool,
+    /// Selects the nodes of a cluster of which only one collects.
+    pub clustering: Option<Clustering>,
 }
 
 /// The result of one collection.
@@ -45,6 +45,9 @@ pub(crate) trait Poll: Sized + Send + Sync + 'static {
     fn new(arguments: &Self::Arguments) -> Result<Self, String>;
 
     fn schedule(arguments: &Self::Arguments) -> Schedule;
+
+    /// Adds the source. See [`Component::declare_footprint`].
+    fn declare_footprint(_arguments: &Self::Arguments, _footprint: &mut Footprint) {}
 
     fn output(arguments: &Self::Arguments) -> &Output;
 
@@ -78,6 +81,10 @@ impl<P: Poll> Component for Polling<P> {
     type Arguments = P::Arguments;
     type Exports = NoExports;
 
+    fn declare_footprint(arguments: &P::Arguments, footprint: &mut Footprint) {
+        P::declare_footprint(arguments, footprint);
+    }
+
     fn build(arguments: P::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         Ok((Self::new(&arguments, setup)?, NoExports {}))
     }
@@ -85,14 +92,22 @@ impl<P: Poll> Component for Polling<P> {
     async fn run(mut self, mut context: Context<Self>) -> Result<(), RunError> {
         let (setup, debug_info) = (context.setup().clone(), NoExports {});
         let (mut leadership, mut log) = (None, FailureLog::default());
+        let cluster = setup.services().get::<Cluster>();
+        let mut sharing = Sharing::Alone;
         setup.health().healthy("waiting for the first collection");
         loop {
-            if !self.schedule.is_clustered {
-                leadership = None;
-            } else if leadership.is_none() {
-                let cluster = setup.services().get::<Cluster>();
-                leadership = Some(Leadership::new(cluster.as_deref(), setup.id()));
+            if let Some(cluster) = cluster.as_deref() {
+                let current =
+                    Sharing::new(self.schedule.clustering.as_ref(), &setup, cluster.is_on_one_host());
+                if std::mem::replace(&mut sharing, current) != current {
+                    leadership = match current {
+                        Sharing::Alone => None,
+                        Sharing::Group(group) => Some(Leadership::in_group(cluster, setup.id(), group.0)),
+                        Sharing::All => Some(Leadership::new(Some(cluster), setup.id())),
+                    };
+                }
             }
+
             let work = self.poll_once(leadership.as_mut(), &setup, &mut log);
             let outcome = context.run_until_event(&debug_info, work).await;
             match outcome {
@@ -145,11 +160,12 @@ impl<P: Poll> Polling<P> {
             () = tokio::time::sleep_until(self.due) => {}
         }
         self.due = (self.due + self.schedule.interval).max(Instant::now());
+        let is_shared = leadership.is_some();
         if leadership.is_some_and(|leadership| !leadership.is_leader()) {
             return setup.health().healthy("another node of the cluster collects the metrics");
         }
         let result = self.source.collect(TimeRange { start: self.started_at, end: otlp::now() }).await;
-        match result.map(|collection| self.forward(collection)) {
+        match result.map(|collection| self.forward(collection, is_shared)) {
             Ok(None) => {
                 log.update(setup.id(), "");
                 setup.health().healthy("collecting");
@@ -166,9 +182,9 @@ impl<P: Poll> Polling<P> {
     }
 
     /// Forwards the metrics. Returns the reason if some of them are missing or were dropped.
-    fn forward(&self, collection: Collection) -> Option<ClassifiedError> {
+    fn forward(&self, collection: Collection, is_shared: bool) -> Option<ClassifiedError> {
         let Collection { request, points, partial_error } = collection;
-        let origin = (!self.schedule.is_clustered).then(|| Origin::local().into());
+        let origin = (!is_shared).then(|| Origin::local().into());
         let metrics = Part { bytes: request.into(), items: points, origin, ..Part::default() };
 
         if points > 0

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::Target;
+use component::{Clustering, Target};
 use net::HttpClientConfig;
 use syntax::Block;
 
@@ -43,7 +43,7 @@ pub struct Arguments {
     /// The profile types to scrape.
     #[syntax(block)]
     pub profiling_config: ProfilingConfig,
-    /// Distributes the targets over the nodes of the cluster.
+    /// Overrides which nodes of a cluster share the targets.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -116,15 +116,6 @@ pub struct CustomProfile {
     /// Send a `seconds` parameter, so that the target profiles for `delta_profiling_duration` before it
     /// responds.
     pub delta: bool,
-}
-
-/// Distributes the targets over the nodes of the cluster.
-#[derive(Block, Clone, Debug, Default, PartialEq)]
-pub struct Clustering {
-    /// Scrape only the targets that this node owns. Requires `--cluster.enabled`; without it, this node
-    /// scrapes all targets.
-    #[syntax(required)]
-    pub enabled: bool,
 }
 
 impl ProfilingConfig {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::{Buf as _, BufMut as _};
-use cluster::ownership::{KeySpec, MAX_STATE_BYTES};
+use cluster::ownership::MAX_STATE_BYTES;
 use cluster::slots::SlotNumber;
 use cluster::{ClaimEvent, StartEvent, StopEvent};
 use component::{
@@ -108,7 +108,7 @@ impl Component for Scrape {
                 _ = health_ticks.tick() => self.report_health(context.setup()),
             }
         };
-        if stop == Stop::Removed && self.ownership.is_shared() {
+        if stop == Stop::Removed {
             self.hand_over_targets().await;
         }
         self.running.clear();
@@ -122,10 +122,6 @@ fn client(arguments: &Arguments, setup: &Setup) -> Result<Client, BuildError> {
     let options = ClientOptions { internal, ..ClientOptions::default() };
 
     Ok(Client::new(&arguments.http_client, options).map_err(net::classified)?)
-}
-
-fn key_spec(scrape_spec: &ScrapeSpec) -> KeySpec {
-    KeySpec { key: scrape_spec.key, interval_ms: scrape_spec.interval.as_millis() as u64 }
 }
 
 impl Scrape {
@@ -171,27 +167,27 @@ impl Scrape {
     fn claim(&mut self) {
         self.specs_by_target.clear();
         self.invalid.clear();
+        let is_changed = self.ownership.configure(self.arguments.clustering.as_ref());
+
         let mut seen = HashSet::new();
         for target in &self.arguments.targets {
             match specs_for_target(&target.0, &self.arguments) {
-                Ok(scrape_specs) => {
-                    for scrape_spec in
-                        scrape_specs.into_iter().filter(|scrape_spec| seen.insert(scrape_spec.id))
-                    {
-                        self.specs_by_target.entry(scrape_spec.key).or_default().push(Arc::new(scrape_spec));
-                    }
+                Ok(mut scrape_specs) => {
+                    scrape_specs.retain(|scrape_spec| seen.insert(scrape_spec.id));
+                    let Some(first) = scrape_specs.first() else { continue };
+
+                    let key = self.ownership.key(first.key, &scrape_specs);
+                    self.specs_by_target
+                        .entry(key)
+                        .or_default()
+                        .extend(scrape_specs.into_iter().map(Arc::new));
                 }
                 Err(error) => self.invalid.push(error),
             }
         }
-        let keys = self
-            .specs_by_target
-            .values()
-            .filter_map(|scrape_specs| scrape_specs.first())
-            .map(|scrape_spec| key_spec(scrape_spec))
-            .collect();
-        let is_shared = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled);
-        let is_changed = self.ownership.set(is_shared, keys);
+        let firsts = self.specs_by_target.iter().filter_map(|(key, specs)| Some((*key, &**specs.first()?)));
+        self.ownership.set_targets(firsts);
+
         let mut previous = std::mem::take(&mut self.running);
         let targets: Vec<u64> = self.specs_by_target.keys().copied().collect();
         for key in targets {
@@ -218,7 +214,7 @@ impl Scrape {
         let Some(scrape_specs) = self.specs_by_target.get(&key) else { return };
         let mut running = Vec::with_capacity(scrape_specs.len());
         for scrape_spec in scrape_specs {
-            let Some(schedule) = self.ownership.schedule(key_spec(scrape_spec)) else { break };
+            let Some(schedule) = self.ownership.schedule(key, scrape_spec) else { break };
             let previous_loop = previous
                 .iter()
                 .position(|previous_loop| previous_loop.spec.id == scrape_spec.id)

@@ -30,7 +30,7 @@ const SCOPE: [(&str, &str); 2] = [
 pub(super) struct ScrapeSpec {
     /// An ID that is the same on all nodes.
     pub id: u64,
-    /// The target's ownership key in the cluster.
+    /// The hash of the target's labels, from which its key in the cluster derives.
     pub key: u64,
     pub url: Uri,
     /// The URL with secrets redacted.

@@ -74,7 +74,7 @@ async fn profiles_are_scraped_and_failures_are_reported() {
 
     // The first scrape may start late, so measure the interval from the start of its slot.
     let spec = scrape.specs_by_target.values().flatten().next().unwrap();
-    let slots = scrape.ownership.schedule(key_spec(spec)).unwrap().slots;
+    let slots = scrape.ownership.schedule(spec.key, spec).unwrap().slots;
     let first_slot = slots.slot_at(profiles[0].time.cast_unsigned());
     let first_due_ms = slots.instant(first_slot).cast_signed();
     assert!(profiles[1].time >= first_due_ms + 900, "the second scrape must be one interval later");
@@ -249,4 +249,53 @@ async fn assert_handover_keeps_deltas(release_target: impl AsyncFnOnce(&mut Node
     let (counted, allocations) =
         (allocated(&profiles), allocations.load(std::sync::atomic::Ordering::SeqCst));
     assert!((allocations - 2..allocations).contains(&counted), "{counted} of {allocations}");
+}
+
+/// Returns how many targets two nodes on different hosts own in total. Each node gets its own `job` from `jobs`.
+async fn owned_targets(address: &str, block: &str, jobs: [&str; 2]) -> usize {
+    let (network, clock) = (Network::new(), Clock::virtual_from(Duration::from_secs(1_700_000_000)));
+
+    let own = async |number: usize| {
+        let config =
+            Config::new(format!("node-{number}"), format!("10.0.0.{}:1", number + 1).parse().unwrap());
+        let config = config.joining(["10.0.0.1:1", "10.0.0.2:1"]).unwrap();
+        let (metrics, runtime) = (prometheus::Registry::new(), tokio::runtime::Handle::current());
+        let cluster = Cluster::start_in_memory(config, &network, clock.clone(), &metrics, &runtime).unwrap();
+        cluster.participate();
+
+        let source = format!(
+            "targets = [{{__address__ = {address:?}}}]\nforward_to = []\njob_name = {:?}\n{block}",
+            jobs[number]
+        );
+        let services = Services::default().with(cluster.clone());
+        let setup = Setup::detached("pyroscope.scrape.x", Path::new("/nowhere"), services);
+        let (mut scrape, _) =
+            Scrape::build(syntax::decode_str(&source, &Scope::new()).unwrap(), &setup).unwrap();
+
+        // The events are only counted, so nothing is scraped.
+        let mut owned = HashSet::new();
+        while let Ok(event) = timeout(Duration::from_secs(60), scrape.ownership.next_event()).await {
+            match event.unwrap() {
+                ClaimEvent::Start(start) => owned.insert(start.key),
+                ClaimEvent::Stop(stop) => owned.remove(&stop.key),
+            };
+        }
+        (owned.len(), scrape)
+    };
+
+    let (first, second) = tokio::join!(own(0), own(1));
+    first.0 + second.0
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_share_only_remote_targets_with_equal_labels_by_default() {
+    for (address, block, jobs, expected) in [
+        ("shop.invalid:80", "", ["a", "a"], 1),
+        ("shop.invalid:80", "", ["a", "b"], 2),
+        ("localhost:80", "", ["a", "a"], 2),
+        ("shop.invalid:80", "clustering { enabled = false }", ["a", "a"], 2),
+        ("localhost:80", "clustering { enabled = true }", ["a", "b"], 1),
+    ] {
+        assert_eq!(owned_targets(address, block, jobs).await, expected, "{address} {block} {jobs:?}");
+    }
 }

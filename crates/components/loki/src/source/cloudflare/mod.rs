@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use component::{BuildError, ClassifiedError, ErrorKind, Setup};
+use component::{BuildError, ClassifiedError, Clustering, ErrorKind, Setup};
 use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream};
@@ -235,8 +235,8 @@ impl Remote for Cloudflare {
         })
     }
 
-    fn is_clustered(_: &Arguments) -> bool {
-        true
+    fn clustering(_: &Arguments) -> Option<&Clustering> {
+        Some(&Clustering { enabled: true })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{BuildError, ClassifiedError, Permission, PermissionScope, Setup, Target};
+use component::{BuildError, ClassifiedError, Clustering, Permission, PermissionScope, Setup, Target};
 use kubernetes::object::{Object as _, Pod};
 use kubernetes::{Api, ClientArguments, Lines, RequestError, Watches};
 use model::Labels;
@@ -37,18 +37,9 @@ pub struct Arguments {
     /// Connection settings for the Kubernetes API server.
     #[syntax(block)]
     pub client: ClientArguments,
-    /// Distributes the logs across the nodes of the cluster.
+    /// Overrides which nodes of a cluster share the logs.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
-}
-
-/// Distributes the logs across the nodes of the cluster.
-#[derive(Block, Clone, Debug, PartialEq)]
-pub struct Clustering {
-    /// Whether this node reads only the logs assigned to it. Requires `--cluster.enabled`; otherwise this
-    /// node reads all logs.
-    #[syntax(required)]
-    pub enabled: bool,
 }
 
 /// The component's state.
@@ -82,8 +73,8 @@ impl Remote for Kubernetes {
         Ok(Self { job: setup.id().to_owned(), split_lines: split_lines_counter(setup)? })
     }
 
-    fn is_clustered(arguments: &Arguments) -> bool {
-        arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
     }
 
     fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {

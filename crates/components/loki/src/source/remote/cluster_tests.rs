@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::memory::Network;
 use cluster::{Clock, Cluster, Config};
-use component::{InstanceControl, RunError, Services, Stop};
+use component::{FootprintCell, InstanceControl, RunError, Services, Stop};
 use model::flow::{Capacity, Consume, Visitor};
 use parking_lot::Mutex;
 use syntax::{Scope, ToValue as _};
@@ -24,10 +24,20 @@ const FIRST_LINE: i64 = START - 60;
 /// The lines of one log that a copied position may lack.
 const COPY_LAG: usize = 4;
 
+const ENABLED: &str = "clustering { enabled = true }";
+const DISABLED: &str = "clustering { enabled = false }";
+const DEFAULT: &str = "";
+
 #[derive(Block, Clone, Debug, PartialEq)]
 struct Arguments {
     #[syntax(required)]
     forward_to: Vec<LogsReceiver>,
+    /// The value of a label of all logs.
+    label: String,
+    /// The number of logs at the end that this node does not discover.
+    hidden: usize,
+    #[syntax(block)]
+    clustering: Option<Clustering>,
 }
 
 struct MockSource(Clock);
@@ -38,8 +48,8 @@ impl Remote for MockSource {
     type Arguments = Arguments;
     type RemoteLog = MockLog;
 
-    fn is_clustered(_: &Arguments) -> bool {
-        true
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -52,15 +62,15 @@ impl Remote for MockSource {
 
     fn logs(
         &mut self,
-        _: &Arguments,
+        arguments: &Arguments,
         _: &mut Vec<ClassifiedError>,
     ) -> Result<Vec<LogTarget<MockLog>>, ClassifiedError> {
         let target = |number: usize| LogTarget {
             key: number.to_string(),
-            streams: vec![Labels::empty()],
+            streams: vec![Labels::from_iter([("label", &*arguments.label)])],
             log: MockLog { number, clock: self.0.clone(), next_second: 0 },
         };
-        Ok((0..LOGS).map(target).collect())
+        Ok((0..LOGS - arguments.hidden).map(target).collect())
     }
 
     fn can_reuse_followers(_: &Arguments, _: &Arguments) -> bool {
@@ -134,11 +144,17 @@ impl Consume<Logs> for Pipeline {
 struct Node {
     cluster: Cluster,
     pipeline: Pipeline,
+    receiver: LogsReceiver,
     control: InstanceControl,
     task: JoinHandle<Result<(), RunError>>,
 }
 
 impl Node {
+    fn update(&self, settings: &str) {
+        let arguments: Arc<dyn component::ErasedArguments> = Arc::new(arguments(&self.receiver, settings));
+        assert!(self.control.update(arguments));
+    }
+
     async fn stop(self) {
         self.cluster.drain(Duration::from_secs(8)).await;
         self.control.stop(Stop::Exit);
@@ -152,7 +168,16 @@ impl Node {
     }
 }
 
+fn arguments(receiver: &LogsReceiver, settings: &str) -> Arguments {
+    let scope = Scope::new().with("to", vec![receiver.to_value()].to_value());
+    syntax::decode_str(&format!("forward_to = to\n{settings}"), &scope).unwrap()
+}
+
 struct Fixture {
+    /// The arguments of the nodes that start next.
+    settings: &'static str,
+    /// The destination of those nodes.
+    address: &'static str,
     network: Network,
     clock: Clock,
     volumes: TempDir,
@@ -161,8 +186,10 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new() -> Self {
+    fn new(settings: &'static str) -> Self {
         Self {
+            settings,
+            address: "loki:3100",
             network: Network::new(),
             clock: Clock::virtual_from(Duration::from_secs(START.cast_unsigned())),
             volumes: tempfile::tempdir().unwrap(),
@@ -184,14 +211,17 @@ impl Fixture {
         let receiver = LogsReceiver::new("to");
         receiver.fill(pipeline.clone());
 
-        let scope = Scope::new().with("to", vec![receiver.to_value()].to_value());
-        let arguments = syntax::decode_str("forward_to = to", &scope).unwrap();
+        let (cell, mut footprint) = (FootprintCell::default(), Footprint::default());
+        footprint.add_address(self.address);
+        assert!(cell.replace(footprint));
+
+        let arguments = arguments(&receiver, self.settings);
         let setup = Setup::detached("source", &self.volumes.path().join(name), Services::default());
-        let services = Services::default().with(cluster.clone());
+        let services = Services::default().with(cluster.clone()).with(cell);
         let instance = setup.subcomponent::<RemoteSource<MockSource>>("x", arguments, services).unwrap();
 
         cluster.participate();
-        Node { cluster, pipeline, control: instance.control, task: tokio::spawn(instance.run) }
+        Node { cluster, pipeline, receiver, control: instance.control, task: tokio::spawn(instance.run) }
     }
 
     /// Starts three nodes, and lets them divide the logs.
@@ -227,77 +257,192 @@ async fn stop_together(nodes: impl IntoIterator<Item = Node>) {
 
 #[tokio::test(start_paused = true)]
 async fn restarted_cluster_resumes_whichever_nodes_start_first() {
-    // Node 4 has an empty volume.
-    for (order, delay) in [([1, 2, 3].as_slice(), 0), (&[3, 1, 2], 10), (&[2], 0), (&[1, 4], 0)] {
-        let fixture = Fixture::new();
-        stop_together(fixture.start_cluster().await).await;
-        run_for(60).await;
+    for settings in [ENABLED, DEFAULT] {
+        // Node 4 has an empty volume.
+        for (order, delay) in [([1, 2, 3].as_slice(), 0), (&[3, 1, 2], 10), (&[2], 0), (&[1, 4], 0)] {
+            let fixture = Fixture::new(settings);
+            stop_together(fixture.start_cluster().await).await;
+            run_for(60).await;
 
-        let mut nodes = Vec::new();
-        for number in order {
-            nodes.push(fixture.start(*number));
-            run_for(delay).await;
+            let mut nodes = Vec::new();
+            for number in order {
+                nodes.push(fixture.start(*number));
+                run_for(delay).await;
+            }
+            run_for(20).await;
+
+            let repeats = fixture.most_repeats();
+            assert!(repeats <= COPY_LAG, "{repeats} repeats with the nodes {order:?}");
         }
-        run_for(20).await;
-
-        let repeats = fixture.most_repeats();
-        assert!(repeats <= COPY_LAG, "{repeats} repeats with the nodes {order:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn restart_keeps_the_unread_lines_of_a_lagging_node() {
-    let fixture = Fixture::new();
-    let nodes = fixture.start_cluster().await;
-    *nodes[1].pipeline.is_blocked.lock() = true;
-    run_for(60).await;
-    nodes.into_iter().for_each(Node::crash);
+    for settings in [ENABLED, DEFAULT] {
+        let fixture = Fixture::new(settings);
+        let nodes = fixture.start_cluster().await;
+        *nodes[1].pipeline.is_blocked.lock() = true;
+        run_for(60).await;
+        nodes.into_iter().for_each(Node::crash);
 
-    let _first = fixture.start(1);
-    run_for(20).await;
-    assert!(fixture.most_repeats() <= COPY_LAG);
+        let _first = fixture.start(1);
+        run_for(20).await;
+        assert!(fixture.most_repeats() <= COPY_LAG);
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn crash_keeps_the_unread_lines_of_a_lagging_node() {
-    let fixture = Fixture::new();
-    let [_first, lagging, _third] = fixture.start_cluster().await;
-    *lagging.pipeline.is_blocked.lock() = true;
-    run_for(60).await;
-    lagging.crash();
+    for settings in [ENABLED, DEFAULT] {
+        let fixture = Fixture::new(settings);
+        let [_first, lagging, _third] = fixture.start_cluster().await;
+        *lagging.pipeline.is_blocked.lock() = true;
+        run_for(60).await;
+        lagging.crash();
 
-    run_for(40).await;
-    assert!(fixture.most_repeats() <= COPY_LAG);
+        run_for(40).await;
+        assert!(fixture.most_repeats() <= COPY_LAG);
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn node_with_old_positions_skips_ahead_when_a_peer_joins() {
-    let fixture = Fixture::new();
-    let [first, second, third] = fixture.start_cluster().await;
-    third.stop().await;
-    run_for(60).await;
-    stop_together([first, second]).await;
+    for settings in [ENABLED, DEFAULT] {
+        let fixture = Fixture::new(settings);
+        let [first, second, third] = fixture.start_cluster().await;
+        third.stop().await;
+        run_for(60).await;
+        stop_together([first, second]).await;
 
-    let outdated = fixture.start(3);
-    *outdated.pipeline.is_blocked.lock() = true;
-    run_for(10).await;
-    let _current = fixture.start(1);
-    run_for(10).await;
-    *outdated.pipeline.is_blocked.lock() = false;
+        let outdated = fixture.start(3);
+        *outdated.pipeline.is_blocked.lock() = true;
+        run_for(10).await;
+        let _current = fixture.start(1);
+        run_for(10).await;
+        *outdated.pipeline.is_blocked.lock() = false;
 
+        run_for(10).await;
+        assert!(fixture.most_repeats() <= COPY_LAG);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rollout_repeats_no_line_that_a_stage_holds() {
+    for settings in [ENABLED, DEFAULT] {
+        let fixture = Fixture { holds_last_lines: true, ..Fixture::new(settings) };
+        let mut replacements = Vec::new();
+
+        for (node, number) in fixture.start_cluster().await.into_iter().zip(1..) {
+            node.stop().await;
+            replacements.push(fixture.start(number));
+            run_for(20).await;
+        }
+        assert_eq!(fixture.most_repeats(), 0);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_with_other_labels_or_destinations_miss_no_line() {
+    for (settings, address) in
+        [("label = \"b\"", "loki:3100"), (DEFAULT, "other:3100"), (DISABLED, "loki:3100")]
+    {
+        let mut fixture = Fixture::new(DEFAULT);
+        let _group = [1, 2].map(|number| fixture.start(number));
+        run_for(30).await;
+
+        // The other node starts without positions, and then falls behind the group.
+        let of_group = std::mem::take(&mut fixture.received);
+        (fixture.settings, fixture.address) = (settings, address);
+        let other = fixture.start(3);
+        for is_blocked in [true, false] {
+            *other.pipeline.is_blocked.lock() = is_blocked;
+            run_for(30).await;
+        }
+
+        assert_eq!(fixture.most_repeats(), 0, "{settings} {address}");
+        fixture.received = of_group;
+        assert_eq!(fixture.most_repeats(), 0, "{settings} {address}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_node_reads_all_logs_for_a_destination_on_its_host() {
+    let fixture = Fixture { address: "localhost:3100", ..Fixture::new(DEFAULT) };
+    let _nodes = fixture.start_cluster().await;
+
+    assert_eq!(fixture.received.lock()[&("0".to_owned(), START + 20)], 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn log_that_only_a_new_node_knows_is_read_from_its_start() {
+    let mut fixture = Fixture::new("hidden = 6");
+    let [_first, _second, third] = fixture.start_cluster().await;
+    third.crash();
+    run_for(15).await;
+
+    fixture.settings = DEFAULT;
+    let _new = fixture.start(4);
+    run_for(30).await;
+    assert!(fixture.most_repeats() <= COPY_LAG);
+}
+
+#[tokio::test(start_paused = true)]
+async fn position_that_arrives_before_the_discovery_of_its_log_is_used() {
+    let mut fixture = Fixture::new(DEFAULT);
+    let first = fixture.start(1);
+    run_for(30).await;
+
+    fixture.settings = "hidden = 12";
+    let second = fixture.start(2);
+    run_for(30).await;
+    first.crash();
+    run_for(30).await;
+
+    second.update(DEFAULT);
     run_for(10).await;
     assert!(fixture.most_repeats() <= COPY_LAG);
 }
 
 #[tokio::test(start_paused = true)]
-async fn rollout_repeats_no_line_that_a_stage_holds() {
-    let fixture = Fixture { holds_last_lines: true, ..Fixture::new() };
-    let mut replacements = Vec::new();
+async fn stored_positions_survive_a_rollout_to_the_default() {
+    // A node with `enabled = false` stores what release 1.3.0 does without the block.
+    for settings in [DISABLED, ENABLED] {
+        let mut fixture = Fixture::new(settings);
+        let old_nodes = fixture.start_cluster().await;
+        let count = |fixture: &Fixture, second| fixture.received.lock()[&("0".to_owned(), second)];
+        let before = count(&fixture, FIRST_LINE);
 
-    for (node, number) in fixture.start_cluster().await.into_iter().zip(1..) {
-        node.stop().await;
-        replacements.push(fixture.start(number));
-        run_for(20).await;
+        fixture.settings = DEFAULT;
+        let mut replacements = Vec::new();
+        for (node, number) in old_nodes.into_iter().zip(1..) {
+            node.stop().await;
+            replacements.push(fixture.start(number));
+            run_for(20).await;
+        }
+
+        fixture.most_repeats();
+        assert_eq!(count(&fixture, FIRST_LINE), before, "{settings}");
+        assert_eq!(count(&fixture, current_second(&fixture.clock) - 2), 1, "{settings}");
     }
-    assert_eq!(fixture.most_repeats(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn reload_that_changes_the_sharing_continues_each_log() {
+    let fixture = Fixture::new(DEFAULT);
+    let nodes = fixture.start_cluster().await;
+
+    for (settings, readers) in
+        [("label = \"b\"", 1), (ENABLED, 1), (DISABLED, 3), (DEFAULT, 1), (DISABLED, 3)]
+    {
+        nodes.iter().for_each(|node| node.update(settings));
+        run_for(30).await;
+
+        fixture.most_repeats();
+        let (received, recent) = (fixture.received.lock(), current_second(&fixture.clock) - 2);
+        for log in (0..LOGS).map(|log| log.to_string()) {
+            assert_eq!(received[&(log.clone(), FIRST_LINE)], 1, "{settings}");
+            assert_eq!(received[&(log, recent)], readers, "{settings}");
+        }
+    }
 }

@@ -19,7 +19,9 @@ use std::future::{Future, pending, ready};
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
-use component::{BuildError, ClassifiedError, Fanout, Permission, ProbeEffect, Setup, Stability};
+use component::{
+    BuildError, ClassifiedError, Clustering, Fanout, Footprint, Permission, ProbeEffect, Setup, Stability,
+};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
@@ -163,10 +165,14 @@ pub trait Remote: Sized + Send + 'static {
         Vec::new()
     }
 
-    /// Whether the logs are shared with the other nodes of the cluster.
-    fn is_clustered(_arguments: &Self::Arguments) -> bool {
-        false
+    /// Returns the `clustering` block, or the fixed setting of a source that has none.
+    fn clustering(_arguments: &Self::Arguments) -> Option<&Clustering> {
+        Some(&Clustering { enabled: false })
     }
+
+    /// Adds the server, unless the keys of the logs identify it. See
+    /// [`Component::declare_footprint`](component::Component::declare_footprint).
+    fn declare_footprint(_arguments: &Self::Arguments, _footprint: &mut Footprint) {}
 
     /// Returns the receivers to forward lines to.
     fn outputs(arguments: &Self::Arguments) -> Vec<LogsReceiver>;

@@ -1,6 +1,9 @@
 //! Decides which logs this node follows in a cluster. Each log is a cluster key, and only the holder of its
 //! lease forwards lines. Five-second slots record until when a crashed node owned the log, for the case that
 //! its position is unknown.
+//!
+//! Without a `clustering` block, the cluster key also covers the sharing group and the log's labels. Nodes
+//! then exchange positions by that key, because a line that went elsewhere must not be skipped.
 
 use std::collections::HashMap;
 use std::future::pending;
@@ -8,25 +11,33 @@ use std::future::pending;
 use cluster::ownership::{KeySpec, StartReason};
 use cluster::slots::{SlotClock, SlotNumber};
 use cluster::{ClaimEvent, Claims, Clock, Cluster, KeyKind, Lease, StartEvent, StopEvent};
-use component::Setup;
+use component::{Clustering, Setup, Sharing};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::Cursor;
 use super::handover::HANDOVER_ACK_TIMEOUT;
+use super::{Cursor, LogTarget};
 
 const SLOT_MS: u64 = 5_000;
 /// The period for which a crashed node's progress is unknown.
 const UNCERTAINTY_MS: u64 = SLOT_MS;
 /// The maximum time to detect that a node is dead.
 const FAILURE_DETECTION_MS: u64 = 30_000;
+/// The maximum number of positions that wait for the discovery of their log, which takes about 5 MB. Most
+/// belong to other groups by then, so all are removed. Those of active logs are reported again.
+const MAX_EARLY_POSITIONS: usize = 50_000;
 
 /// This node's share of the logs.
 pub(super) struct LogOwnership {
     cluster: Option<Cluster>,
-    id: String,
     /// Only while the logs are shared.
     claims: Option<Claims>,
+    sharing: Sharing,
+    /// The key of each log, by its cluster key.
     keys: HashMap<u64, String>,
+    /// The inverse of `keys`.
+    cluster_keys: HashMap<String, u64>,
+    /// Positions from peers, for cluster keys that this node has not discovered.
+    early_positions: HashMap<u64, Cursor>,
     /// The log, its lease and its first slot on this node.
     leases: HashMap<u64, (String, Lease, SlotNumber)>,
     /// When this node lost each log without a handover.
@@ -52,8 +63,17 @@ impl ForwardPermit {
     }
 }
 
-fn key_spec(key: &str) -> KeySpec {
-    KeySpec { key: xxh3_64(key.as_bytes()), interval_ms: SLOT_MS }
+const fn key_spec(key: u64) -> KeySpec {
+    KeySpec { key, interval_ms: SLOT_MS }
+}
+
+fn cluster_key<L>(sharing: Sharing, log: &LogTarget<L>) -> u64 {
+    let source = xxh3_64(log.key.as_bytes());
+    let Sharing::Group(group) = sharing else { return source };
+
+    // Discovered metadata, such as a pod's readiness, changes often and does not depend on the node.
+    let streams = log.streams.iter().map(|labels| labels.stable_hash_of(|name| !name.starts_with("__meta_")));
+    group.key([source].into_iter().chain(streams))
 }
 
 impl LogOwnership {
@@ -61,28 +81,34 @@ impl LogOwnership {
         let cluster = setup.services().get::<Cluster>().map(|cluster| (*cluster).clone());
         Self {
             cluster,
-            id: setup.id().to_owned(),
             claims: None,
+            sharing: Sharing::Alone,
             keys: HashMap::new(),
+            cluster_keys: HashMap::new(),
+            early_positions: HashMap::new(),
             leases: HashMap::new(),
             lost_at: HashMap::new(),
         }
     }
 
-    /// Sets the discovered logs. If `is_clustered` is set, they are distributed across the cluster.
-    pub fn set_logs<'a>(&mut self, is_clustered: bool, keys: impl Iterator<Item = &'a str>) {
-        let cluster = if is_clustered { self.cluster.as_ref() } else { None };
-        let Some(cluster) = cluster else {
-            self.claims = None;
-            self.leases.clear();
+    /// Sets the discovered logs, and applies the `clustering` block and the current footprint.
+    pub fn set_logs<L>(&mut self, logs: &[LogTarget<L>], clustering: Option<&Clustering>, setup: &Setup) {
+        let Some(cluster) = &self.cluster else { return };
+        self.sharing = Sharing::new(clustering, setup, cluster.is_on_one_host());
+        if self.sharing == Sharing::Alone {
+            *self = Self::new(setup);
             return;
-        };
-        let claims = self.claims.get_or_insert_with(|| cluster.claims(&self.id));
-        claims.set_kind(KeyKind::LogTarget);
-        claims.extend_handovers(HANDOVER_ACK_TIMEOUT);
-        self.keys = keys.map(|key| (key_spec(key).key, key.to_owned())).collect();
+        }
+
+        self.keys = logs.iter().map(|log| (cluster_key(self.sharing, log), log.key.clone())).collect();
+        self.cluster_keys = self.keys.iter().map(|(cluster_key, key)| (key.clone(), *cluster_key)).collect();
         self.lost_at.retain(|key, _| self.keys.contains_key(key));
-        claims.set_keys(self.keys.values().map(|key| key_spec(key)).collect());
+
+        let claims = self.claims.get_or_insert_with(|| cluster.claims(setup.id()));
+        claims.set_kind(KeyKind::LogTarget);
+        claims.allow_different_keys(self.sharing.is_grouped());
+        claims.extend_handovers(HANDOVER_ACK_TIMEOUT);
+        claims.set_keys(self.keys.keys().copied().map(key_spec).collect());
     }
 
     /// Returns the cluster, while the logs are shared with it.
@@ -92,7 +118,46 @@ impl LogOwnership {
 
     /// Whether this node follows a log.
     pub fn is_owned(&self, key: &str) -> bool {
-        self.claims.is_none() || self.leases.contains_key(&key_spec(key).key)
+        self.claims.is_none() || self.cluster_key(key).is_some_and(|key| self.leases.contains_key(&key))
+    }
+
+    /// Returns the cluster key of a log, while it is discovered and shared.
+    pub fn cluster_key(&self, key: &str) -> Option<u64> {
+        self.cluster_keys.get(key).copied()
+    }
+
+    /// Returns the cluster key of each log, if the nodes exchange positions by those.
+    pub fn grouped_keys(&self) -> Option<&HashMap<String, u64>> {
+        self.sharing.is_grouped().then_some(&self.cluster_keys)
+    }
+
+    /// Returns the key of the log whose position a peer has reported under `name`. If this node lacks that
+    /// log, the position is kept until it is discovered.
+    pub fn match_position(&mut self, name: String, cursor: &Cursor) -> Option<String> {
+        if !self.sharing.is_grouped() {
+            return Some(name);
+        }
+
+        let cluster_key: u64 = name.parse().ok()?;
+        if let Some(key) = self.keys.get(&cluster_key) {
+            return Some(key.clone());
+        }
+
+        if self.early_positions.len() >= MAX_EARLY_POSITIONS {
+            self.early_positions.clear();
+        }
+        if self.early_positions.get(&cluster_key).is_none_or(|known| cursor.is_after(known)) {
+            self.early_positions.insert(cluster_key, cursor.clone());
+        }
+        None
+    }
+
+    /// Returns the positions that peers had reported before this node discovered their logs.
+    pub fn take_early_positions(&mut self) -> Vec<(String, Cursor)> {
+        let early = |(cluster_key, key): (&u64, &String)| {
+            self.early_positions.remove(cluster_key).map(|cursor| (key.clone(), cursor))
+        };
+        self.keys.iter().filter_map(early).collect()
     }
 
     /// Waits for the next ownership change. Cancel-safe.
@@ -113,14 +178,14 @@ impl LogOwnership {
         Some(key)
     }
 
-    /// Removes a lease, and returns the key of its log.
+    /// Removes a lease, and returns the key of its log unless that has another cluster key by now.
     pub fn release(&mut self, stop: &StopEvent) -> Option<String> {
         let (key, ..) = self.leases.remove(&stop.key)?;
         match (&stop.handover, &self.claims) {
             (None, Some(claims)) => self.lost_at.insert(stop.key, claims.clock().now().wall_ms),
             _ => self.lost_at.remove(&stop.key),
         };
-        Some(key)
+        self.cluster_key(&key).is_none_or(|current| current == stop.key).then_some(key)
     }
 
     /// Returns where to start reading, or `None` to use the `local` position. A handover includes the
@@ -132,11 +197,12 @@ impl LogOwnership {
             let received = Cursor::parse(std::str::from_utf8(state).ok()?)?;
             return local.is_none_or(|local| !local.is_after(&received)).then_some(received);
         }
-        if local.is_some() {
+        // In a group, the node that has left may never have read this log, so an estimate could skip lines.
+        if local.is_some() || self.sharing.is_grouped() {
             return None;
         }
 
-        let slots = self.claims.as_ref()?.slots(KeySpec { key: start.key, interval_ms: SLOT_MS });
+        let slots = self.claims.as_ref()?.slots(key_spec(start.key));
         let owned_until = match (start.gap, &start.reason) {
             (Some(gap), _) => slots.instant(start.first_slot.checked_sub(gap + 1)?),
             (None, StartReason::Free { left: Some(_) }) => {
@@ -154,7 +220,8 @@ impl LogOwnership {
 
     pub fn permit(&self, key: &str) -> Option<ForwardPermit> {
         let claims = self.claims.as_ref()?;
-        let (_, lease, first_slot) = self.leases.get(&key_spec(key).key)?.clone();
+        let key = self.cluster_key(key)?;
+        let (_, lease, first_slot) = self.leases.get(&key)?.clone();
         Some(ForwardPermit {
             lease,
             first_slot,
@@ -174,9 +241,9 @@ mod tests {
         tokio::time::pause();
         let clock = Clock::virtual_from(std::time::Duration::from_secs(1000));
         let mut claims = Claims::standalone_with("logs", clock.clone());
-        claims.set_keys(vec![key_spec("log")]);
+        claims.set_keys(vec![key_spec(1)]);
         let Some(ClaimEvent::Start(start)) = claims.next_event().await else { panic!("no start event") };
-        let slots = claims.slots(key_spec("log"));
+        let slots = claims.slots(key_spec(1));
         let permit = ForwardPermit { lease: start.lease, first_slot: start.first_slot, clock, slots };
         assert!(permit.is_granted());
         claims.set_keys(Vec::new());

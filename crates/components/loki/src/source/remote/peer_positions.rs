@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::position_store::{PositionReport, PositionStore, Revision};
+use super::position_store::{LogNames, PositionReport, PositionStore, Revision};
 
 /// How often each peer is queried, and thus the period whose lines are repeated.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -21,12 +21,13 @@ const TIME_PER_REQUEST: Duration = Duration::from_millis(50);
 /// How long the start of a log waits for the first report of a peer.
 const FIRST_REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The key and the encoded cursor of some logs.
+/// The name and the encoded cursor of some logs.
 pub(super) type ReportedPositions = Vec<(String, String)>;
 
 /// Returns the positions that have changed since a revision, or all of them.
 struct GetPositions {
     component: String,
+    names: LogNames,
 }
 
 impl PeerCall for GetPositions {
@@ -35,7 +36,10 @@ impl PeerCall for GetPositions {
     type Response = Json<PositionReport>;
 
     fn scope(&self) -> Option<String> {
-        Some(self.component.clone())
+        Some(match self.names {
+            LogNames::Keys => self.component.clone(),
+            LogNames::GroupedKeys => format!("{} grouped", self.component),
+        })
     }
 }
 
@@ -65,12 +69,17 @@ struct PeerResponse {
 }
 
 impl PeerPositions {
-    pub fn start(cluster: Cluster, component: &str, store: &Arc<Mutex<PositionStore>>) -> Self {
-        let call = GetPositions { component: component.to_owned() };
+    pub fn start(
+        cluster: Cluster,
+        component: &str,
+        names: LogNames,
+        store: &Arc<Mutex<PositionStore>>,
+    ) -> Self {
+        let call = GetPositions { component: component.to_owned(), names };
         let store = Arc::downgrade(store);
-        cluster
-            .calls()
-            .serve_on(&call, &Handle::current(), move |known| std::future::ready(report(&store, known)));
+        cluster.calls().serve_on(&call, &Handle::current(), move |known| {
+            std::future::ready(report(&store, known, names))
+        });
 
         Self {
             cluster,
@@ -80,6 +89,11 @@ impl PeerPositions {
             polls: JoinSet::new(),
             next_poll: Instant::now(),
         }
+    }
+
+    /// Returns how the reports name the logs.
+    pub const fn names(&self) -> LogNames {
+        self.call.names
     }
 
     /// Waits for the next report. Cancel-safe.
@@ -164,6 +178,10 @@ fn request(
     async { PeerResponse { peer, result: response.await } }
 }
 
-fn report(store: &Weak<Mutex<PositionStore>>, known: Option<Revision>) -> Result<PositionReport, Rejection> {
-    Ok(store.upgrade().ok_or("the component has stopped")?.lock().report(known))
+fn report(
+    store: &Weak<Mutex<PositionStore>>,
+    known: Option<Revision>,
+    names: LogNames,
+) -> Result<PositionReport, Rejection> {
+    Ok(store.upgrade().ok_or("the component has stopped")?.lock().report(known, names))
 }

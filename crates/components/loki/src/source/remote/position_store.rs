@@ -28,8 +28,17 @@ pub(super) struct Revision {
 pub(super) struct PositionReport {
     /// The state that the next report should continue from.
     pub revision: Revision,
-    /// The key and the encoded [`Cursor`] of each log.
+    /// The [name](LogNames) and the encoded [`Cursor`] of each log.
     pub positions: Vec<(String, String)>,
+}
+
+/// How a report names the logs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum LogNames {
+    /// By their keys.
+    Keys,
+    /// By their cluster keys in a sharing group, in decimal. Logs without one are omitted.
+    GroupedKeys,
 }
 
 /// Positions by log key.
@@ -37,6 +46,8 @@ pub(super) struct PositionStore {
     positions: Positions,
     logs: HashMap<Box<str>, StoredLog>,
     revision: Revision,
+    /// The cluster keys of the logs that this node shares with its group.
+    grouped_keys: HashMap<String, u64>,
 }
 
 struct StoredLog {
@@ -51,7 +62,8 @@ impl PositionStore {
         let logs =
             positions.iter().map(|(slot, entry)| (entry.key.clone(), StoredLog { slot, changed_at: 0 }));
 
-        Ok(Self { logs: logs.collect(), positions, revision: Revision { run: rand::random(), changes: 0 } })
+        let revision = Revision { run: rand::random(), changes: 0 };
+        Ok(Self { logs: logs.collect(), positions, revision, grouped_keys: HashMap::new() })
     }
 
     pub fn get(&self, key: &str) -> Option<Cursor> {
@@ -89,14 +101,32 @@ impl PositionStore {
         }
     }
 
+    /// Sets the cluster keys of the logs. A new one counts as a change, because no peer has its position yet.
+    pub fn set_grouped_keys(&mut self, grouped_keys: HashMap<String, u64>) {
+        self.revision.changes += 1;
+        for (key, cluster_key) in &grouped_keys {
+            if self.grouped_keys.get(key) != Some(cluster_key)
+                && let Some(log) = self.logs.get_mut(key.as_str())
+            {
+                log.changed_at = self.revision.changes;
+            }
+        }
+        self.grouped_keys = grouped_keys;
+    }
+
     /// Returns this node's changes after the `known` revision, or all positions if that is not of this run.
-    pub fn report(&self, known: Option<Revision>) -> PositionReport {
+    pub fn report(&self, known: Option<Revision>, names: LogNames) -> PositionReport {
         let known = known.filter(|known| known.run == self.revision.run);
         let unknown =
             self.logs.iter().filter(|(_, log)| known.is_none_or(|known| log.changed_at > known.changes));
         let entries = unknown.filter_map(|(_, log)| self.positions.get(log.slot));
 
-        let positions = entries.map(|entry| (entry.key.to_string(), entry.value.to_string())).collect();
+        let name = |key: &str| match names {
+            LogNames::Keys => Some(key.to_owned()),
+            LogNames::GroupedKeys => self.grouped_keys.get(key).map(u64::to_string),
+        };
+        let positions =
+            entries.filter_map(|entry| Some((name(&entry.key)?, entry.value.to_string()))).collect();
         PositionReport { revision: self.revision, positions }
     }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, StartEvent, StopEvent};
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, HealthCause, NoExports,
-    Permission, ProbeEffect, RunError, Setup, Stability,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, Footprint, HealthCause,
+    NoExports, Permission, ProbeEffect, RunError, Setup, Stability,
 };
 use model::Labels;
 use model::flow::Downstream as _;
@@ -24,7 +24,7 @@ use super::follower::Follower;
 use super::handover::{hand_over, wait_for_acks};
 use super::ownership::LogOwnership;
 use super::peer_positions::{PeerPositions, ReportedPositions};
-use super::position_store::PositionStore;
+use super::position_store::{LogNames, PositionStore};
 use super::{Cursor, FollowerContext, LogTarget, Remote, RemoteLog as _};
 use crate::source::file::cursors;
 
@@ -63,6 +63,8 @@ struct FollowedLog {
     task: Option<JoinHandle<()>>,
     ledger: Arc<Ledger<Cursor>>,
     streams: Vec<Labels>,
+    /// The key whose lease permits the follower to forward lines, while the log is shared.
+    cluster_key: Option<u64>,
     /// See [`super::RemoteLog::revision`].
     revision: String,
     error: Arc<Mutex<ClassifiedError>>,
@@ -126,6 +128,10 @@ impl<R: Remote> Component for RemoteSource<R> {
 
     fn permissions(arguments: Option<&R::Arguments>) -> Vec<Permission> {
         R::permissions(arguments)
+    }
+
+    fn declare_footprint(arguments: &R::Arguments, footprint: &mut Footprint) {
+        R::declare_footprint(arguments, footprint);
     }
 
     fn build(arguments: R::Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
@@ -222,23 +228,18 @@ impl<R: Remote> RemoteSource<R> {
             Ok(discovered) => discovered,
             Err(error) => return setup.health().unhealthy(error),
         };
-        self.ownership
-            .set_logs(R::is_clustered(&self.arguments), discovered.iter().map(|target| target.key.as_str()));
+        self.ownership.set_logs(&discovered, R::clustering(&self.arguments), setup);
         self.discovered = discovered.into_iter().map(|target| (target.key.clone(), target)).collect();
-
-        let peer_positions = self.peer_positions.take();
-        self.peer_positions = self.ownership.cluster().map(|cluster| {
-            peer_positions
-                .unwrap_or_else(|| PeerPositions::start(cluster.clone(), setup.id(), &self.positions))
-        });
+        self.sync_peer_positions(setup);
 
         let can_reuse = followers == RunningFollowers::Reuse;
         let mut previous = std::mem::take(&mut self.running);
         let owned: Vec<String> =
             self.discovered.keys().filter(|key| self.ownership.is_owned(key)).cloned().collect();
         for key in owned {
+            let current = (&self.discovered[&key].streams, self.ownership.cluster_key(&key));
             match previous.remove(&key) {
-                Some(mut running) if can_reuse && running.streams == self.discovered[&key].streams => {
+                Some(mut running) if can_reuse && (&running.streams, running.cluster_key) == current => {
                     let revision = self.discovered[&key].log.revision();
                     if running.revision != revision {
                         revision.clone_into(&mut running.revision);
@@ -253,6 +254,23 @@ impl<R: Remote> RemoteSource<R> {
             running.remove.send_replace(true);
             self.draining.insert(key, running);
         }
+
+        for (key, cursor) in self.ownership.take_early_positions() {
+            self.copy_position(key, &cursor);
+        }
+    }
+
+    /// Exchanges positions with the nodes that share the logs.
+    fn sync_peer_positions(&mut self, setup: &Setup) {
+        let grouped_keys = self.ownership.grouped_keys();
+        let names = if grouped_keys.is_some() { LogNames::GroupedKeys } else { LogNames::Keys };
+        self.positions.lock().set_grouped_keys(grouped_keys.cloned().unwrap_or_default());
+
+        let running = self.peer_positions.take().filter(|running| running.names() == names);
+        self.peer_positions = self.ownership.cluster().map(|cluster| {
+            running
+                .unwrap_or_else(|| PeerPositions::start(cluster.clone(), setup.id(), names, &self.positions))
+        });
     }
 
     /// Starts following a log that this node has acquired.
@@ -272,23 +290,30 @@ impl<R: Remote> RemoteSource<R> {
         self.start(key, replaced);
     }
 
-    /// Stores those positions of a peer that are further than this node's.
     fn copy_positions(&mut self, positions: ReportedPositions) {
-        for (key, encoded) in positions {
-            let Some(cursor) = Cursor::parse(&encoded) else { continue };
-            let followed = self.running.get(&key).or_else(|| self.draining.get(&key));
-            let own = followed.map(|followed| followed.ledger.end()).or_else(|| self.stored_cursor(&key));
-            if own.is_some_and(|own| !cursor.is_after(&own)) {
-                continue;
+        for (name, encoded) in positions {
+            if let Some(cursor) = Cursor::parse(&encoded)
+                && let Some(key) = self.ownership.match_position(name, &cursor)
+            {
+                self.copy_position(key, &cursor);
             }
+        }
+    }
 
-            self.draining.remove(&key);
-            self.positions.lock().set_copy(&key, &cursor);
+    /// Stores the position of a peer if it is further than this node's.
+    fn copy_position(&mut self, key: String, cursor: &Cursor) {
+        let followed = self.running.get(&key).or_else(|| self.draining.get(&key));
+        let own = followed.map(|followed| followed.ledger.end()).or_else(|| self.stored_cursor(&key));
+        if own.is_some_and(|own| !cursor.is_after(&own)) {
+            return;
+        }
 
-            // This node has started before the peer, and is reading lines that the peer has already sent.
-            if self.running.remove(&key).is_some() {
-                self.start(key, None);
-            }
+        self.draining.remove(&key);
+        self.positions.lock().set_copy(&key, cursor);
+
+        // This node has started before the peer, and is reading lines that the peer has already sent.
+        if self.running.remove(&key).is_some() {
+            self.start(key, None);
         }
     }
 
@@ -349,7 +374,9 @@ impl<R: Remote> RemoteSource<R> {
             previous_task: replaced.as_mut().and_then(FollowedLog::abort),
         };
         let task = Some(component::spawn(follower.run()));
-        self.running.insert(key, FollowedLog { task, ledger, streams, revision, error, probe, remove });
+        let cluster_key = self.ownership.cluster_key(&key);
+        self.running
+            .insert(key, FollowedLog { task, ledger, streams, cluster_key, revision, error, probe, remove });
     }
 
     /// Writes the acknowledged positions to disk.

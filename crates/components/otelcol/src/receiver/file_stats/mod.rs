@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ClassifiedError, ErrorKind, Stability};
+use component::{ClassifiedError, Clustering, ErrorKind, Stability};
 use otlp::encode::{self, EncodedAttributes, Number, TimeRange};
 use otlp::{MetricKind, Resource, Temporality, Value};
 use regex::Regex;
@@ -44,7 +44,7 @@ impl Poll for FileStats {
         Schedule {
             interval: arguments.collection_interval,
             initial_delay: arguments.initial_delay,
-            is_clustered: false,
+            clustering: Some(Clustering { enabled: false }),
         }
     }
 

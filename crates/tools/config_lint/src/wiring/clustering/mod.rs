@@ -1,7 +1,6 @@
-//! Warns about a source that the nodes of a cluster cannot share, and runs the other lints that apply only in a
-//! cluster.
+//! Runs the lints that apply only in a cluster.
 //!
-//! The components declare what replicas do with them ([`Replicas`]). A warning needs evidence: whatever may
+//! The components declare what replicas do with them ([`component::Replicas`]). A warning needs evidence: whatever may
 //! differ between nodes, such as a variable in an address, is assumed to restrict a source to its node.
 
 mod senders;
@@ -10,13 +9,12 @@ mod writers;
 
 use std::collections::HashSet;
 
-use component::{Input, Replicas, may_be_own_host};
 use syntax::Diagnostic;
 use syntax::ast::{Body, Expr, ExprKind, File};
 
-use super::{Component, Module};
+use super::Module;
 use crate::replica_label::{is_clustered, names_node};
-use crate::{Deployment, Environment, string_attribute};
+use crate::{Deployment, Environment};
 
 /// The comment that exempts a component from these warnings, also if it has no `clustering` block to disable.
 const ALLOW_DUPLICATES: &str = "collector:allow-duplicates";
@@ -37,31 +35,6 @@ pub(super) fn lint(
 
     stateful::lint(module, files, environment, warnings);
     writers::lint(module, files, environment, warnings);
-
-    for source in &module.components {
-        let replicas = environment.registration(&source.name).map(|registration| registration.replicas);
-        let Some(Replicas::Unshared(Input::Address(argument))) = replicas else { continue };
-
-        let is_remote =
-            string_attribute(source.body(), argument).is_some_and(|(_, host)| !may_be_own_host(&host));
-        let has_output = source.outputs().iter().any(|output| !syntax::references(&output.value).is_empty());
-        if is_remote && has_output && !source.has_comment(files, ALLOW_DUPLICATES) {
-            warnings.push(unshared(source));
-        }
-    }
-}
-
-fn unshared(source: &Component<'_>) -> Diagnostic {
-    let message = format!(
-        "{} reads a remote server and cannot share the work, so every node of a cluster sends the same data",
-        source.id
-    );
-    let help = format!(
-        "run it in a collector outside the cluster, or add the comment `// {ALLOW_DUPLICATES}` inside the block \
-         if each node reaches its own server at this address"
-    );
-
-    source.warning(message, &help)
 }
 
 /// Whether the external labels and the relabeling rules are the same on all nodes. The URL and the
