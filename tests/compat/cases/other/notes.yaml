@@ -114,6 +114,9 @@ differences:
   - summary: "`otelcol.processor.cumulativetodelta` drops a histogram point if a bucket decreases while the count does not. In Alloy, the bucket
       wraps around."
     reason: "A wrapped bucket count is invalid."
+  - summary: "`otelcol.processor.cumulativetodelta` ignores a lower point that is older than the latest of its series, and so does
+      `metric_start_time`. Alloy treats it as a reset."
+    reason: "A retry that arrives late does not repeat an increase."
   - summary: "`otelcol.receiver.prometheus` sends `up` and the `scrape_*` series under a separate copy of the target's resource. If a later statement copies a
       label of a scraped series to the resource, as k8s-monitoring does with `service_name`, Alloy changes the resource of these series too."
     reason: "`up` stays one series when a scrape fails. In Alloy, a failed scrape has no such label, so its `up` gets another resource."

@@ -48,6 +48,7 @@ pub(super) struct Driver<T: Routed> {
     pub(super) ring_hash: u64,
     /// See [`MessageId::run`].
     run: u64,
+    started_at: Instant,
     responses: FuturesUnordered<BoxFuture<'static, (Name, Result<Progress, Failure>)>>,
     /// When the state of other owners is moved next.
     move_at: Option<Instant>,
@@ -71,6 +72,7 @@ impl<T: Routed> Driver<T> {
             is_owner: false,
             ring_hash: 0,
             run: otlp::now(),
+            started_at: Instant::now(),
             responses: FuturesUnordered::new(),
             move_at: None,
             awaits_state: false,
@@ -179,6 +181,11 @@ impl<T: Routed> Driver<T> {
             link.reconsider();
         }
         self.wait_for_peers();
+    }
+
+    /// Converts a time to milliseconds since the start of the driver.
+    pub(super) fn run_ms(&self, time: Instant) -> u64 {
+        time.saturating_duration_since(self.started_at).as_millis() as u64
     }
 
     fn is_explicit(&self) -> bool {
@@ -363,13 +370,15 @@ impl<T: Routed> Driver<T> {
     fn send(&mut self, peer: Name, terms: Terms, now: Instant) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let is_probe = !link.is_in_ring();
+        let needs_version_1 = link.needs_version_1;
         link.start_request(now);
 
         let mut outbox = self.shared.outbox.lock();
-        let is_late = T::IS_ORDERED && outbox.is_late(&peer);
+        let is_late = outbox.is_late(&peer);
+        let queued_ms = self.run_ms(outbox.oldest(&peer).unwrap_or(now));
         let (number, mut records) = if is_probe { None } else { outbox.message(&peer) }.unwrap_or_default();
 
-        let header = if link.needs_version_1 {
+        let header = if needs_version_1 {
             records.retain(|record| !matches!(record, Record::State(state) if !state.is_in_version_1()));
             Header::Version1 { has_bypassed: is_probe && self.shared.has_input.load(Relaxed) }
         } else {
@@ -378,6 +387,7 @@ impl<T: Routed> Driver<T> {
                 terms,
                 id: MessageId { run: self.run, number },
                 ring: self.ring_hash,
+                queued_ms,
                 is_probe,
                 is_late,
                 is_leaving: !self.is_owner,

@@ -57,6 +57,8 @@ pub(super) struct Envelope<'a> {
     pub id: MessageId,
     /// The hash of the sender's ring.
     pub ring: u64,
+    /// When the oldest record was queued, or else the request was sent, in milliseconds of the sender's run.
+    pub queued_ms: u64,
     /// Whether the receiver is outside the sender's ring.
     pub is_probe: bool,
     /// Whether newer input may have overtaken some of the records.
@@ -77,7 +79,7 @@ pub(super) enum Header<'a> {
 
 impl<'a> Header<'a> {
     pub fn encode(&self) -> Vec<u8> {
-        let Envelope { sender, terms, id, ring, is_probe, is_late, is_leaving } = match *self {
+        let Envelope { sender, terms, id, ring, queued_ms, is_probe, is_late, is_leaving } = match *self {
             Self::Version1 { has_bypassed } => return vec![1, has_bypassed.into()],
             Self::Version2(envelope) => envelope,
         };
@@ -91,7 +93,7 @@ impl<'a> Header<'a> {
         ];
         let mut out = vec![2, flags.into_iter().map(|(flag, is_set)| flag * u8::from(is_set)).sum()];
 
-        let numbers = [terms.group.map_or(0, |group| group.0), id.run, id.number, ring];
+        let numbers = [terms.group.map_or(0, |group| group.0), id.run, id.number, ring, queued_ms];
         out.extend(numbers.into_iter().flat_map(u64::to_le_bytes));
         write_prefixed(sender.as_bytes(), &mut out);
         out
@@ -111,6 +113,7 @@ impl<'a> Header<'a> {
             terms: Terms { is_explicit: has(IS_EXPLICIT), group: has(HAS_GROUP).then_some(group) },
             id: MessageId { run: body.take_u64_le()?, number: body.take_u64_le()? },
             ring: body.take_u64_le()?,
+            queued_ms: body.take_u64_le()?,
             sender: body.take_str()?,
             is_probe: has(IS_PROBE),
             is_late: has(IS_LATE),

@@ -17,8 +17,9 @@ use crate::exporter::resource_groups::split_by_resource;
 pub(super) const MAX_WAIT: Duration = Duration::from_secs(10);
 /// The interval at which the driver shows that the process is running.
 pub(super) const BEAT_INTERVAL: Duration = Duration::from_millis(250);
-/// A longer time between two beats is a pause. It is below the time after which peers acknowledge input.
-const MAX_BEAT_GAP: Duration = Duration::from_millis(750);
+/// A longer time between two beats, or a longer delay in the network, is a pause. It is below the time after
+/// which peers acknowledge input.
+pub(super) const MIN_PAUSE: Duration = Duration::from_millis(750);
 /// The input is released at once, and a queue that reports capacity has 25 MiB of memory left.
 const MAX_BYTES: usize = 16 << 20;
 
@@ -80,7 +81,7 @@ impl Hold {
     }
 
     fn has_paused(&self) -> bool {
-        self.last_beat.is_some_and(|at| at.elapsed() > MAX_BEAT_GAP)
+        self.last_beat.is_some_and(|at| at.elapsed() > MIN_PAUSE)
     }
 
     /// Returns whether to skip a tick. One wait after another does not stop the ticks for good.

@@ -8,6 +8,7 @@ use model::Receipt;
 use model::flow::Downstream as _;
 use otlp::Telemetry;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
 
 use super::Routed;
 use super::driver::Driver;
@@ -142,7 +143,9 @@ impl<T: Routed> Driver<T> {
 
     /// Draws the conclusions from what a peer reports about itself.
     fn observe(&mut self, envelope: &Envelope<'_>) {
+        let arrived_ms = self.run_ms(Instant::now());
         let Some(link) = self.links.get_mut(envelope.sender) else { return };
+        let is_late = link.record_arrival(envelope.queued_ms, arrived_ms) || envelope.is_late;
         let has_new_ring = std::mem::replace(&mut link.last_ring, envelope.ring) != envelope.ring;
 
         if !envelope.is_leaving {
@@ -154,7 +157,7 @@ impl<T: Routed> Driver<T> {
         }
 
         let is_waiting = self.shared.hold.lock().is_waiting();
-        if (has_new_ring && envelope.ring != self.ring_hash) || (envelope.is_late && !is_waiting) {
+        if (has_new_ring && envelope.ring != self.ring_hash) || (T::IS_ORDERED && is_late && !is_waiting) {
             self.wait_for_peers();
         }
     }

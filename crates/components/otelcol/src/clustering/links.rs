@@ -6,6 +6,7 @@ use cluster::{PeerError, RejectionKind};
 use tokio::time::Instant;
 
 use super::header::MessageId;
+use super::hold::MIN_PAUSE;
 use super::message::Response;
 
 /// The backoff after a failed request. A peer gets only one request at a time, so it need not grow.
@@ -119,6 +120,8 @@ pub(super) struct Link {
     pub last_accepted: MessageId,
     /// The hash of the ring in the peer's last request.
     pub last_ring: u64,
+    /// The delay of the peer's last request, plus the difference between the nodes' clocks.
+    last_delay_ms: Option<i128>,
     presence: Presence,
     is_in_ring: bool,
     /// Whether the peer has left the ring without sending its state, since the driver last checked.
@@ -142,6 +145,7 @@ impl Link {
             confirm_at: None,
             last_accepted: MessageId::default(),
             last_ring: 0,
+            last_delay_ms: None,
             presence: Presence::Ineligible,
             is_in_ring: false,
             has_withheld_state: false,
@@ -167,6 +171,15 @@ impl Link {
     /// Returns whether the peer has left the ring without sending its state, and forgets that.
     pub fn take_withheld_state(&mut self) -> bool {
         std::mem::take(&mut self.has_withheld_state)
+    }
+
+    /// Records the times of a request, each by its node's clock. Returns whether the request took so much longer
+    /// than the previous one that the peer may have acknowledged its records meanwhile.
+    pub fn record_arrival(&mut self, queued_ms: u64, arrived_ms: u64) -> bool {
+        let delay = i128::from(arrived_ms) - i128::from(queued_ms);
+        self.last_delay_ms
+            .replace(delay)
+            .is_some_and(|last| delay - last > MIN_PAUSE.as_millis().cast_signed())
     }
 
     /// Records that the peer is a member.

@@ -118,6 +118,11 @@ impl<S: MovedState> Outbox<S> {
         self.queues.contains_key(peer)
     }
 
+    /// Returns when the oldest record for `peer` was queued.
+    pub fn oldest(&self, peer: &str) -> Option<Instant> {
+        self.queues.get(peer)?.records.front().map(|(queued_at, _)| *queued_at)
+    }
+
     /// Returns whether newer input may have overtaken a record for `peer`.
     pub fn is_late(&self, peer: &str) -> bool {
         self.queues.get(peer).is_some_and(|queue| queue.late > 0)

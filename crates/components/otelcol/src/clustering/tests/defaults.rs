@@ -156,6 +156,7 @@ async fn message_that_is_sent_again_is_processed_once() {
             terms,
             id,
             ring: 0,
+            queued_ms: 0,
             is_probe: false,
             is_late: false,
             is_leaving: false,

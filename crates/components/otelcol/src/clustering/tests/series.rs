@@ -124,6 +124,49 @@ async fn start_times_are_those_of_one_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn silent_owner_keeps_its_totals_and_gets_each_delta_once() {
+    for seconds in [2, 8, 30] {
+        let network = Network::new();
+        let nodes = [1, 2, 3].map(|number| Node::<DeltaToCumulative>::start(&network, number, ""));
+        let silent = "10.0.0.3:1".parse().unwrap();
+        sleep(SETTLE).await;
+
+        for round in 1..=seconds + 2 {
+            if round == 2 {
+                network.stall(silent);
+            }
+            nodes[round as usize % 2].send(deltas(round.into()));
+            sleep(SECOND).await;
+        }
+        assert!(nodes.iter().all(|node| node.ring_nodes() == 3), "{seconds} s");
+
+        network.resume(silent);
+        sleep(15 * SECOND).await;
+        let output = nodes.each_ref().map(Node::output).concat();
+        assert_eq!(totals_of(5 * (seconds + 2), &output), 20, "{seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_owner_skips_its_ticks_and_sorts_its_input() {
+    let network = Network::new();
+    let nodes = [1, 2].map(|number| Node::<DeltaToCumulative>::start(&network, number, ""));
+    let defers_tick = || nodes[0].component.active_forwarder().unwrap().defers_tick();
+    sleep(SETTLE).await;
+    assert!(!defers_tick());
+
+    // The clock advances before any task runs again.
+    futures_util::FutureExt::now_or_never(tokio::time::advance(2 * SECOND));
+    assert!(defers_tick());
+    nodes[0].send(deltas(2));
+    nodes[0].send(deltas(1));
+    sleep(SECOND).await;
+
+    assert!(!defers_tick());
+    assert_eq!(totals_of(10, &nodes.each_ref().map(Node::output).concat()), 20);
+}
+
+#[tokio::test(start_paused = true)]
 async fn latest_points_move_to_their_owner() {
     let network = Network::new();
     let first = Node::<Interval>::start(&network, 1, "");
