@@ -101,6 +101,13 @@ const STATEMENTS: &str = r#"output { }
         ]
     }"#;
 
+const METRIC_RULES: &str = r#"targets = []
+    forward_to = []
+    metric_relabel_config {
+        target_label = "site"
+        replacement = "LABEL"
+    }"#;
+
 const WRITE_RULES: &str = r#"endpoint {
         url = "http://a"
         write_relabel_config {
@@ -110,7 +117,8 @@ const WRITE_RULES: &str = r#"endpoint {
     }"#;
 
 /// The arguments of components that give all data a constant label or tenant.
-const LABELERS: [(&str, &str); 8] = [
+const LABELERS: [(&str, &str); 9] = [
+    ("prometheus.scrape", METRIC_RULES),
     ("loki.relabel", RULES),
     ("prometheus.relabel", RULES),
     ("pyroscope.relabel", RULES),

@@ -29,8 +29,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, DiscoveryStatus};
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, FailureLog, NoExports, Permission,
-    PermissionScope, RunError, Services, Setup, Stop,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Footprint, NoExports, Permission,
+    PermissionScope, RuleBlock, RunError, Services, Setup, Stop,
 };
 use futures_util::future::join_all;
 use kubernetes::object::Object;
@@ -165,6 +165,12 @@ impl<K: MonitorKind> Component for Operator<K> {
     const NAME: &'static str = K::COMPONENT;
     type Arguments = Arguments;
     type Exports = NoExports;
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        for class in &arguments.scrape_class {
+            RuleBlock::declare_footprint(&class.metric_rule, footprint);
+        }
+    }
 
     fn permissions(arguments: Option<&Arguments>) -> Vec<Permission> {
         let scopes = match arguments.map(|arguments| &arguments.namespaces[..]) {

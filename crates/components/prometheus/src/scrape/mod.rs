@@ -21,8 +21,8 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, Fanout, HealthCause, NoExports, RunError, Setup,
-    Stop, UnstableFeature,
+    BuildError, ClassifiedError, Component, Context, Event, Fanout, Footprint, HealthCause, NoExports,
+    RuleBlock, RunError, Setup, Stop, UnstableFeature,
 };
 use futures_util::future::join_all;
 use model::Batch;
@@ -67,6 +67,10 @@ impl Component for Scrape {
     const NAME: &'static str = "prometheus.scrape";
     type Arguments = Arguments;
     type Exports = NoExports;
+
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        RuleBlock::declare_footprint(&arguments.metric_relabel_config, footprint);
+    }
 
     fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
         arguments
