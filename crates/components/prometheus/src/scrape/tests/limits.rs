@@ -162,7 +162,7 @@ async fn wait_for_backups(owner: &Cluster, holder: &Cluster) {
     let waiting = async {
         loop {
             let mut is_complete = true;
-            for held in owner.owners().await.iter().filter(|key| key.since_ms.is_some()) {
+            for held in owner.status().local_owners().await.iter().filter(|key| key.since_ms.is_some()) {
                 is_complete &= has_record("prometheus.scrape.x", held.key).await;
                 is_complete &= has_record("prometheus.limit.x", held.key).await;
             }
