@@ -1,6 +1,8 @@
 //! The registry of component families, through which the runtime finds every component by name.
 
 #[cfg(test)]
+mod comparison_tests;
+#[cfg(test)]
 mod footprint_tests;
 pub mod reference;
 pub mod schema;

@@ -21,6 +21,7 @@ mod clock_skew;
 mod cluster_tls;
 mod clustering;
 mod compare;
+mod comparison;
 mod compose;
 mod dead_ends;
 mod defaults;

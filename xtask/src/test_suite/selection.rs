@@ -45,9 +45,9 @@ const AREAS: &[Area] = &[
     Area {
         name: "cluster",
         packages: "cluster prometheus-components scrape sharding simulation",
-        scenarios: "admission chaos clock_skew cluster_tls clustering compose defaults equal_labels explain \
-                    guarantees network_partition peer_discovery real_prometheus rollouts target_moves \
-                    untrusted_peers zones",
+        scenarios: "admission chaos clock_skew cluster_tls clustering comparison compose defaults equal_labels \
+                    explain guarantees network_partition peer_discovery real_prometheus rollouts \
+                    target_moves untrusted_peers zones",
         root_tests: "",
     },
     Area {

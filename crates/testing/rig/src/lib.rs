@@ -4,6 +4,7 @@
 pub mod aggregation;
 pub mod backends;
 pub mod chaos;
+pub mod comparison;
 pub mod endurance;
 pub mod history;
 pub mod reference;

@@ -4,6 +4,8 @@
 
 mod aggregation;
 mod case;
+#[cfg(unix)]
+mod comparison;
 mod forwarding;
 mod guarantees;
 mod impaired_node;

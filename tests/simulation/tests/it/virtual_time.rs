@@ -12,7 +12,7 @@ use tracing_subscriber::fmt::format::Writer;
 use wall_clock::VirtualOrigin;
 
 /// Midnight on 1 January 2100. Code that reads the system's clock by mistake is off by decades.
-const EPOCH: Duration = Duration::from_secs(4_102_444_800);
+pub const EPOCH: Duration = Duration::from_secs(4_102_444_800);
 
 /// Runs a simulation whose wall clock starts at `time_of_day`.
 pub fn run<T>(time_of_day: Duration, simulation: impl AsyncFnOnce(&Log) -> T) -> T {
@@ -61,7 +61,7 @@ impl Log {
         String::from_utf8_lossy(&self.0.lock()).into_owned()
     }
 
-    fn subscriber(&self) -> Dispatch {
+    pub fn subscriber(&self) -> Dispatch {
         let level = std::env::var("SIMULATION_LOG").map_or(Level::INFO, |level| {
             level.parse().expect("SIMULATION_LOG must be a level such as debug")
         });

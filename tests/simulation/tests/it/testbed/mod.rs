@@ -2,6 +2,8 @@
 
 mod config;
 mod discovery;
+#[cfg(unix)]
+pub mod lockstep;
 mod peers;
 mod process;
 mod receiver;

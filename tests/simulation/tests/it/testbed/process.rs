@@ -30,20 +30,31 @@ static MOCKS: &[Registration] = &[
 const SHUTDOWN: Shutdown =
     Shutdown { grace_period: Duration::from_secs(30), component_deadline: Duration::from_secs(600) };
 
-#[derive(Clone)]
-pub struct Process {
+pub struct Process<U = Uplink> {
     pub cluster: Cluster,
-    pub uplink: Arc<Uplink>,
+    pub uplink: Arc<U>,
     controller: Controller,
     targets: TargetRegistry,
     waiting_reason: Arc<Mutex<Option<String>>>,
 }
 
-impl Process {
+impl<U> Clone for Process<U> {
+    fn clone(&self) -> Self {
+        Self {
+            cluster: self.cluster.clone(),
+            uplink: self.uplink.clone(),
+            controller: self.controller.clone(),
+            targets: self.targets.clone(),
+            waiting_reason: self.waiting_reason.clone(),
+        }
+    }
+}
+
+impl<U: scrape::fetch::Transport + sink::Transport + 'static> Process<U> {
     /// Starts the components, and lets the node join in the background.
     pub async fn start(
         cluster: Cluster,
-        uplink: Arc<Uplink>,
+        uplink: Arc<U>,
         storage: PathBuf,
         config: String,
     ) -> Result<Self, StepError> {
@@ -95,7 +106,7 @@ impl Process {
         let shutdown = SHUTDOWN.run(&self.controller, Some(&self.cluster), || ());
 
         let finished = tokio::time::timeout(SHUTDOWN.grace_period, shutdown).await;
-        finished.map_err(|_| format!("{} did not stop within its grace period", self.uplink.node).into())
+        finished.map_err(|_| "a node did not stop within its grace period".into())
     }
 
     /// Ends the tasks of a process that no longer has an effect on anything else.

@@ -1,0 +1,174 @@
+//! Without `clustering` blocks, queries return the same for a cluster as for one undisturbed node.
+
+use std::time::Duration;
+
+use loadtest::clock::millis;
+use rig::chaos::Seeds;
+use rig::comparison::{Input, PIPELINES, SERVICES, Store};
+
+use crate::testbed::lockstep::{BackendFault, Lockstep};
+use crate::virtual_time::EPOCH;
+
+/// The pipelines that differ in an event, with the cause.
+const KNOWN_FAILURES: &[(Event, &[&str], &str)] = &[];
+
+/// What happens to a cluster of three nodes during the traffic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Event {
+    Steady,
+    /// Pods send some exports of metrics immediately after each other.
+    Bursts,
+    Rollout,
+    Scaling,
+    Outage,
+    RolloutInOutage,
+    /// The backend throttles one tenant, while a node is added and another is removed.
+    ThrottledTenant,
+    ShortPauses,
+    LongPauses,
+}
+
+impl Event {
+    const fn pauses_secs(self) -> &'static [u64] {
+        match self {
+            Self::ShortPauses => &[1, 2, 4, 5, 8],
+            Self::LongPauses => &[15, 30],
+            _ => &[],
+        }
+    }
+
+    fn perform(self, cluster: &mut Lockstep, input: &Input) {
+        let seconds = Duration::from_secs;
+        let gap = |number| Duration::from_millis(5_000 + input.random("gap", number) % 10_000);
+        let roll_out = |cluster: &mut Lockstep| {
+            for node in [3, 2, 1] {
+                cluster.remove(&[node]);
+                cluster.add(&[node]);
+                cluster.wait(gap(node as u64));
+            }
+        };
+
+        cluster.wait(gap(0));
+        match self {
+            Self::Steady | Self::Bursts => {}
+            Self::Rollout => roll_out(cluster),
+            Self::Scaling => {
+                cluster.add(&[4, 5, 6]);
+                cluster.wait(seconds(35) + gap(1));
+                cluster.remove(&[4, 5, 6]);
+            }
+            Self::Outage => {
+                cluster.set_fault(Some(BackendFault::Outage));
+                cluster.wait(seconds(60));
+            }
+            Self::RolloutInOutage => {
+                cluster.set_fault(Some(BackendFault::Outage));
+                cluster.wait(seconds(15));
+                roll_out(cluster);
+            }
+            Self::ThrottledTenant => {
+                cluster.set_fault(Some(BackendFault::Throttled(SERVICES[1])));
+                cluster.wait(seconds(15));
+                cluster.add(&[4]);
+                // Longer than the default of `--cluster.backlog-wait`.
+                cluster.wait(seconds(70));
+                cluster.remove(&[1]);
+                cluster.wait(gap(1));
+            }
+            Self::ShortPauses | Self::LongPauses => {
+                for &length in self.pauses_secs() {
+                    cluster.pause(1 + input.random("paused", length) as usize % 3, seconds(length));
+                    cluster.wait(gap(length));
+                }
+            }
+        }
+        cluster.set_fault(None);
+    }
+}
+
+/// Runs all pipelines side by side. Returns the differences by pipeline, and the log of the cluster.
+fn run(event: Event, seed: u64) -> (Vec<(&'static str, String)>, String) {
+    let selected = std::env::var("SIMULATION_PIPELINE").ok();
+    let is_selected = |name: &str| selected.as_ref().is_none_or(|selected| selected == name);
+    let pipelines = Vec::from_iter(PIPELINES.iter().filter(|pipeline| is_selected(pipeline.name)));
+    assert!(!pipelines.is_empty(), "SIMULATION_PIPELINE is not the name of a pipeline");
+
+    // Aggregation windows are aligned to the clock, so each seed starts at another point of a window.
+    let start_ms = millis(EPOCH + Duration::from_secs(60 + seed % 61));
+    let input = Input { seed, start_ms, has_bursts: event == Event::Bursts };
+    let (single, _) = Lockstep::start(&[1], &pipelines, input).finish();
+
+    let mut cluster = Lockstep::start(&[1, 2, 3], &pipelines, input);
+    event.perform(&mut cluster, &input);
+    let (several, log) = cluster.finish();
+
+    let empty = Store::default();
+    let differences = pipelines.iter().flat_map(|pipeline| {
+        let [single, several] = [&single, &several].map(|stores| stores.get(pipeline.name).unwrap_or(&empty));
+        let differences = pipeline.compare(single, several, &input, event.pauses_secs());
+
+        differences.into_iter().map(|difference| (pipeline.name, difference))
+    });
+    (differences.collect(), log)
+}
+
+fn check(event: Event, default_seeds: &str) {
+    let Seeds(seeds) = std::env::var("SIMULATION_SEEDS").as_deref().unwrap_or(default_seeds).parse().unwrap();
+    let known = Vec::from_iter(KNOWN_FAILURES.iter().filter(|(known_event, ..)| *known_event == event));
+    let mut failed = Vec::new();
+
+    for seed in seeds {
+        let (differences, log) = run(event, seed);
+        if !differences.is_empty() || std::env::var_os("SIMULATION_LOG").is_some() {
+            println!("{log}");
+        }
+        for (pipeline, difference) in differences {
+            println!("{event:?}, seed {seed}, {pipeline}: {difference}");
+            failed.push(pipeline);
+        }
+    }
+
+    let is_known = |pipeline| known.iter().any(|(_, pipelines, _)| pipelines.contains(pipeline));
+    let unexpected =
+        std::collections::BTreeSet::from_iter(failed.iter().filter(|pipeline| !is_known(pipeline)));
+    assert!(unexpected.is_empty(), "the cluster differs from one node in {unexpected:?}");
+
+    for (_, pipelines, cause) in known {
+        let fails = pipelines.iter().any(|pipeline| failed.contains(pipeline));
+        assert!(fails, "{pipelines:?} pass; remove them from KNOWN_FAILURES");
+        testkit::outcome::known_failure(format!("{pipelines:?}: {cause}"));
+    }
+}
+
+macro_rules! tests {
+    ($($name:ident: $event:ident, $seed:literal;)*) => {
+        $(
+            #[test]
+            fn $name() {
+                check(Event::$event, $seed);
+            }
+        )*
+
+        mod full_tier {
+            $(
+                #[test]
+                #[ignore = "runs 5 seeds; part of the full tier"]
+                fn $name() {
+                    super::check(super::Event::$event, "10-14");
+                }
+            )*
+        }
+    };
+}
+
+tests! {
+    steady_cluster_equals_one_node: Steady, "1";
+    bursts_change_no_result: Bursts, "2";
+    rollout_changes_no_result: Rollout, "3";
+    scaling_changes_no_result: Scaling, "4";
+    outage_changes_no_result: Outage, "5";
+    rollout_in_an_outage_changes_no_result: RolloutInOutage, "6";
+    throttled_tenant_changes_no_result: ThrottledTenant, "7";
+    short_pauses_change_no_result: ShortPauses, "8";
+    long_pauses_change_no_result: LongPauses, "9";
+}
