@@ -142,6 +142,8 @@ impl Driver {
             Input::Backlogs(backlogs) => cx.change_record(|record| record.backlogs = backlogs),
             Input::Tick => {
                 self.step(|driver| driver.quorum.tick(&mut driver.cx));
+                // The process may have stalled since the batch began.
+                self.cx.members.tick(self.cx.now);
                 self.keys.tick(&mut self.cx);
                 self.connectivity.update(&self.cx.members, self.cx.now);
                 self.majority.update(&mut self.cx);

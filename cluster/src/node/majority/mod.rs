@@ -35,6 +35,9 @@ const MAX_SILENCE: Duration = Duration::from_millis(5_500);
 /// A node is on the majority side once it has had the majority for this long. By then, the older nodes of a
 /// minority have reached [`MAX_SILENCE`] and published that.
 const CONFIRMATION_TIME: Duration = Duration::from_secs(7);
+/// The longest time between two updates of a node that runs. Any further time is its own stall, in which it
+/// could not hear its peers.
+const MAX_UPDATE_INTERVAL: Duration = Duration::from_millis(500);
 /// A peer that has been silent for this long is no sponsor, because it may be beyond a partition.
 const MAX_SPONSOR_SILENCE: Duration = Duration::from_secs(4);
 
@@ -49,6 +52,7 @@ struct Tracking {
     policies: Vec<LostNodePolicy>,
     addresses: JoinAddresses,
     started: Instant,
+    updated_at: Instant,
     /// Whether the node has taken part in the cluster's work. Until then, it shares no key with any node.
     has_worked: bool,
     /// Whether the node had joined a cluster at the last update.
@@ -71,6 +75,7 @@ impl MajorityTracker {
             former: None,
             policies: Vec::new(),
             started: now,
+            updated_at: now,
             has_worked: false,
             addresses: JoinAddresses::default(),
             has_joined: false,
@@ -111,9 +116,10 @@ impl Tracking {
             return None;
         }
 
+        let listened_until = Instant::now().min(self.updated_at + MAX_UPDATE_INTERVAL);
         match self.count {
             Count::Alone => Some(Duration::ZERO),
-            Count::Heard(at) => Some(at.elapsed()).filter(|silence| *silence < MAX_SILENCE),
+            Count::Heard(at) => Some(listened_until - at).filter(|silence| *silence < MAX_SILENCE),
             Count::Short => None,
         }
     }
@@ -143,6 +149,7 @@ impl Tracking {
     }
 
     fn update(&mut self, cx: &Context) -> Side {
+        self.updated_at = cx.now;
         self.has_worked |= cx.me().state != State::Viewer;
         self.has_joined = cx.has_joined();
         if !self.has_joined {
