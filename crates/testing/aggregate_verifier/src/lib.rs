@@ -69,6 +69,7 @@ impl Setup {
 	forward_to = [{forward_to}]
 	keep_input = true
 	delay      = "{delay_ms}ms"
+	timestamps = "window_end"
 
 {rules}
 	clustering {{
