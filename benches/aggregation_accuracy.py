@@ -158,7 +158,6 @@ prometheus.scrape "every_{interval}" {{
 }}
 prometheus.aggregate "every_{interval}" {{
     forward_to = [prometheus.remote_write.every_{interval}.receiver]
-    timestamps = "output"
     rule {{
         match             = "requests_total"
         without           = ["instance", "id"]

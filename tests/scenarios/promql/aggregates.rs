@@ -110,7 +110,7 @@ async fn pushed_counters_are_aggregated_and_counted() {
     let pipeline = GUIDE
         .replace("[prometheus.aggregate.default.", "[otelcol.receiver.prometheus.in.")
         .replacen("rule {", "rule {\ntarget_label = \"via\"\nreplacement = \"otlp\"\n}\nrule {", 1)
-        .replace("\ttimestamps", "exclusive_pushes = true\ntimestamps");
+        .replace("aggregate \"default\" {", "aggregate \"default\" {\nexclusive_pushes = true");
 
     let rig = Rig::start(1, 1, &(pipeline + through_otlp)).await;
     let explorer =

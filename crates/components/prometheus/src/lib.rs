@@ -10,6 +10,7 @@ pub mod expose;
 pub mod inspection;
 pub mod limit;
 pub mod operator;
+mod reach;
 pub mod receive_http;
 pub mod relabel;
 mod relabel_warnings;

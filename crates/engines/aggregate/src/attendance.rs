@@ -132,6 +132,12 @@ impl Attendance {
         self.lost_until
     }
 
+    /// Iterates over the peers whose confirmation is needed.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        let present = self.attendees.iter().filter(|(_, attendee)| attendee.delivered.is_some());
+        present.map(|(name, _)| name.as_str())
+    }
+
     /// Returns whether a peer has yet to confirm a partition up to `time`.
     pub(crate) fn awaits(&self, name: &str, partition: usize, time: i64) -> bool {
         self.attendees.get(name).is_some_and(|attendee| attendee.delivered_until(partition) < time)

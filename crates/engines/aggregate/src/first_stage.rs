@@ -237,8 +237,28 @@ impl FirstStage {
 
     /// Suspends the targets of a source, and adds those of its previous owner.
     pub(crate) fn import(&mut self, source: SourceId, targets: Option<Vec<Target>>) {
-        self.suspended.add(source, self.targets.remove(&source).unwrap_or_default());
+        let mut earlier = self.targets.remove(&source).unwrap_or_default();
         self.targets.extend(targets.map(|targets| (source, targets)));
+
+        self.bridge(source, &mut earlier);
+        self.suspended.add(source, earlier);
+    }
+
+    /// Applies [`Target::bridge_takeover`] to the targets of a source that have an `earlier` state.
+    pub(crate) fn bridge(&mut self, source: SourceId, earlier: &mut [Target]) {
+        for target in self.targets.get_mut(&source).into_iter().flatten() {
+            if let Some(earlier) = earlier.iter_mut().find(|earlier| earlier.id == target.id) {
+                target.bridge_takeover(earlier);
+            }
+        }
+    }
+
+    /// Removes the targets of a source whose last scrape was due before `time`, and returns their state.
+    pub(crate) fn take_unscraped(&mut self, source: SourceId, time: i64) -> Option<Vec<u8>> {
+        let targets = self.targets.get_mut(&source)?;
+        let unscraped = Vec::from_iter(targets.extract_if(.., |target| target.seen < time));
+
+        encode_targets(&Vec::from_iter(&unscraped))
     }
 }
 
@@ -306,6 +326,7 @@ fn encode_targets(targets: &[&Target]) -> Option<Vec<u8>> {
     targets.iter().for_each(|target| target.encode_timestamps(&mut out));
     targets.iter().for_each(|target| target.encode_continuity(&mut out));
     targets.iter().for_each(|target| target.encode_absent(&mut out));
+    targets.iter().for_each(|target| target.encode_takeover(&mut out));
     Some(out.0)
 }
 
@@ -331,6 +352,11 @@ pub(crate) fn decode_targets(bytes: &[u8]) -> Option<Vec<Target>> {
     // The state of dccd0074 ends here.
     if !input.is_empty() {
         targets.iter_mut().try_for_each(|target| target.decode_absent(&mut input))?;
+    }
+
+    // The state of 1.3.0 ends here.
+    if !input.is_empty() {
+        targets.iter_mut().try_for_each(|target| target.decode_takeover(&mut input))?;
     }
     Some(targets)
 }

@@ -1,5 +1,7 @@
 //! A batch and the context in which a rule reads it.
 
+use std::ops::Range;
+
 use model::stale::is_stale;
 use model::{Batch, SeriesRef, Slot, SlotPart};
 use xxhash_rust::xxh3::xxh3_64;
@@ -33,6 +35,8 @@ pub(crate) struct Input<'a> {
     pub(crate) isolated: &'a IsolatedSeries,
     /// Whether a sample with the value NaN is added to its group.
     pub(crate) keeps_nan: bool,
+    /// The last period in which the process was paused.
+    pub(crate) pause: &'a Range<i64>,
 }
 
 impl Input<'_> {

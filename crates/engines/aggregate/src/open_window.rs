@@ -4,10 +4,10 @@ use bytes::Bytes;
 use hashbrown::HashMap;
 
 use crate::annotations;
-use crate::codec::Writer;
+use crate::codec::{Reader, Writer};
 use crate::group_table::{GroupKey, GroupTable};
 use crate::listing::Listing;
-use crate::member::{IsolatedSeries, Member, SentMembers, SharedLists};
+use crate::member::{IsolatedSeries, Member, Members, SentMembers, SharedLists};
 use crate::partial::Partial;
 use crate::rejections::Rejections;
 
@@ -159,6 +159,23 @@ impl Payload {
                 taken.iter().map(|entry| (entry.key.hash, &entry.key.annotation)),
             ),
         })
+    }
+
+    /// Removes the members of the combined partials, which then count even if they have other observers.
+    pub(crate) fn unlist_members(&mut self) {
+        if self.bytes.is_empty() {
+            return;
+        }
+
+        let mut listed = Reader(&self.members);
+        let mut unlisted = Writer::default();
+        while let Some(members) = Members::decode(&mut listed) {
+            match members {
+                Members::Combined(_) => SentMembers::Combined(&[]).encode(&mut unlisted),
+                Members::Isolated(member) => SentMembers::Isolated(member).encode(&mut unlisted),
+            }
+        }
+        self.members = unlisted.0.into();
     }
 
     pub(crate) fn size(&self) -> usize {

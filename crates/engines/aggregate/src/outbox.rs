@@ -1,5 +1,8 @@
 //! The frames of one rule for one partition. They are kept until their window is written, so that they can
 //! be sent again if the partition's owner crashes.
+//!
+//! An owner without state discards the frames that its predecessor may have written. Those with increases are
+//! *withheld*, and are repeated if the predecessor returns and reports that it has not.
 
 use std::sync::Arc;
 
@@ -9,13 +12,33 @@ use crate::rule::Rule;
 use crate::siblings::Divisible;
 
 /// The flag before each frame of a delivery.
-const FRAME_FOLLOWS: bool = true;
+pub(crate) const FRAME_FOLLOWS: bool = true;
 /// The flag after the last frame of a delivery.
 pub(crate) const END_OF_FRAMES: bool = false;
 
 pub(crate) struct Frame {
     pub(crate) sequence: u64,
     payload: Payload,
+}
+
+/// A frame that an owner has discarded.
+struct WithheldFrame {
+    /// The hash of the name of the node that may have written it.
+    predecessor: u64,
+    /// The first window that the owner accepts.
+    accepted_window: i64,
+    payload: Payload,
+}
+
+/// The last two states of a partition, of which the later one has started from nothing. Nodes are the hashes
+/// of their names.
+#[derive(Clone, Copy, Default)]
+struct Succession {
+    owner: Option<u64>,
+    /// The owner discards the windows up to this one. Unknown for a rule whose frames are not withheld.
+    floor: Option<i64>,
+    /// The last owner of the previous state.
+    predecessor: Option<u64>,
 }
 
 #[derive(Default)]
@@ -26,6 +49,8 @@ pub(crate) struct Outbox {
     merged: u64,
     /// Whether the owner does not have the rule, so that sending frames is pointless.
     pub(crate) is_blocked: bool,
+    succession: Succession,
+    withheld: Vec<WithheldFrame>,
 }
 
 impl Outbox {
@@ -38,7 +63,8 @@ impl Outbox {
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        self.frames.iter().map(|frame| frame.payload.size()).sum()
+        let withheld = self.withheld.iter().map(|frame| &frame.payload);
+        self.frames.iter().map(|frame| &frame.payload).chain(withheld).map(Payload::size).sum()
     }
 
     /// Whether there are frames that the owner can merge and has not merged.
@@ -65,14 +91,54 @@ impl Outbox {
         out.flag(END_OF_FRAMES);
     }
 
+    /// Records the owner. The floor moves with the state of a partition, so another one shows a new state.
+    pub(crate) fn follow_owner(&mut self, owner: u64, floor: Option<i64>) {
+        let known = self.succession;
+        let predecessor = if floor == known.floor { known.predecessor } else { known.owner };
+
+        self.succession = Succession { owner: Some(owner), floor, predecessor };
+    }
+
     /// Applies the owner's progress. A lower mark than before means that the owner has lost its state.
-    pub(crate) fn acknowledge(&mut self, merged: u64, written: i64) {
+    pub(crate) fn acknowledge(&mut self, merged: u64, written: i64, interval: i64) {
         (self.merged, self.is_blocked) = (merged, false);
-        self.frames.retain(|frame| frame.sequence > merged || frame.payload.window > written);
+
+        let is_done = |frame: &mut Frame| frame.sequence <= merged && frame.payload.window <= written;
+        for Frame { payload, .. } in self.frames.extract_if(.., is_done) {
+            if let Succession { floor: Some(floor), predecessor: Some(predecessor), .. } = self.succession
+                && payload.window <= floor
+            {
+                let accepted_window = floor.saturating_add(interval);
+                self.withheld.push(WithheldFrame { predecessor, accepted_window, payload });
+            }
+        }
+    }
+
+    /// Sends the withheld frames again that a predecessor has not `written`. `sequence` is the last used one.
+    pub(crate) fn repeat_unwritten(&mut self, predecessor: u64, written: i64, sequence: &mut u64) {
+        for frame in self.withheld.extract_if(.., |frame| frame.predecessor == predecessor) {
+            if frame.payload.window > written {
+                *sequence += 1;
+                let payload = Payload { window: frame.accepted_window, ..frame.payload };
+                self.frames.push(Frame { sequence: *sequence, payload });
+            }
+        }
+    }
+
+    /// Removes the frames that the owner has merged, because it has written all of them early.
+    pub(crate) fn remove_merged(&mut self) {
+        self.frames.retain(|frame| frame.sequence > self.merged);
+    }
+
+    /// See [`Payload::unlist_members`].
+    pub(crate) fn unlist_members(&mut self) {
+        self.frames.iter_mut().for_each(|frame| frame.payload.unlist_members());
     }
 
     /// Removes the frames of windows before `cutoff`, and returns the number of their unmerged samples.
     pub(crate) fn expire(&mut self, cutoff: i64) -> u64 {
+        self.withheld.retain(|frame| frame.payload.window >= cutoff);
+
         let merged = self.merged;
         let expired = self.frames.extract_if(.., |frame| frame.payload.window < cutoff);
         expired.filter(|frame| frame.sequence > merged).map(|frame| frame.payload.samples).sum()
@@ -85,9 +151,10 @@ impl Divisible for Outbox {
         self.merged = self.merged.min(sibling.merged);
         self.frames.extend(sibling.frames);
         self.frames.sort_by_key(|frame| frame.sequence);
+        self.withheld.extend(sibling.withheld);
     }
 
     fn split_off(&mut self, _: &Arc<Rule>) -> Self {
-        Self { frames: Vec::new(), ..*self }
+        Self { frames: Vec::new(), withheld: Vec::new(), ..*self }
     }
 }

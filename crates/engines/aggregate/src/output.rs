@@ -169,6 +169,11 @@ impl OutputGroups {
         self.groups.contains_key(&hash)
     }
 
+    /// Whether any total has had a sample.
+    pub(crate) fn has_written_totals(&self) -> bool {
+        self.groups.values().any(|group| !group.is_new)
+    }
+
     /// The earliest window with unwritten data.
     pub(crate) fn first_open(&self) -> Option<i64> {
         self.open.keys().next().copied()
@@ -288,6 +293,10 @@ impl OutputGroups {
                             .exemplars
                             .extend(group.annotation.exemplar.take().map(|exemplar| (row, *exemplar)));
                         Some(total)
+                    }
+                    // Like its input, a series such as `target_info` is right with some of its samples.
+                    Some(partial) if rule.keeps_all_labels() && partial.is_constant(*output) => {
+                        partial.value(*output)
                     }
                     _ if is_incomplete || window.omits(*output) => continue,
                     Some(partial) => partial.value(*output),

@@ -100,6 +100,11 @@ impl Partial {
         self.series > 0 && self.samples() == 0
     }
 
+    /// Whether the value of an output is that of every sample, so that it does not depend on their number.
+    pub(crate) fn is_constant(&self, output: Output) -> bool {
+        matches!(output, Output::Avg | Output::Max | Output::Min) && self.min == self.max
+    }
+
     pub(crate) fn samples(&self) -> u64 {
         self.floats.saturating_add(self.histograms)
     }

@@ -135,6 +135,16 @@ impl Partition {
         }
     }
 
+    /// Returns the last window whose frames are discarded.
+    pub(crate) fn floor(&self) -> i64 {
+        self.floor
+    }
+
+    /// Whether the next window can have its end as its timestamp, because the previous ones had theirs.
+    pub(crate) fn has_window_end_timestamps(&self, delay: i64) -> bool {
+        self.last_timestamp < self.output.written + delay / 2
+    }
+
     /// Returns the highest sequence number of `sender` that is merged.
     pub(crate) fn mark(&self, sender: u64) -> u64 {
         self.marks.get(&sender).map_or(0, |(sequence, _)| *sequence)
@@ -332,6 +342,26 @@ impl Partition {
             batches.extend(self.finish(written, emit));
         }
         batches
+    }
+
+    /// Returns last samples of the totals, with the increases of all open windows. They precede the zeros
+    /// with which another owner starts.
+    pub(crate) fn conclude(&mut self, emit: &Emit<'_>) -> Vec<Batch> {
+        let Some(last) = self.output.last_open() else { return Vec::new() };
+        let written = self.output.written;
+        self.duplicates.resolve(last, &mut self.output);
+
+        let has_time_for_zeros = self.last_timestamp < written + emit.settings.shift();
+        let zero_at = has_time_for_zeros.then_some(written);
+        let window = Window { zero_at, is_incomplete: true, ..Window::at(last) };
+
+        let mut batches = self.output.write(emit.rule, emit.source, window);
+        batches.retain(|batch| !is_markers(batch));
+        self.output.written = written + 1;
+        for batch in &mut batches {
+            batch.timestamp = batch.timestamp.min(written + 1);
+        }
+        self.finish(batches, emit)
     }
 
     /// Returns staleness markers for all series.

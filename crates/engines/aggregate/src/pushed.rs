@@ -120,7 +120,7 @@ impl PushedState {
                 }
                 Entry::Occupied(entry) => {
                     let series = entry.into_mut();
-                    period = series.advance_to(time, interval, report);
+                    period = series.advance_to(time, interval, input.pause, report);
                     series
                 }
                 Entry::Vacant(entry) if admission.take_memory(SERIES_BYTES) => entry.insert(PushedSeries {
@@ -209,8 +209,15 @@ impl Divisible for PushedState {
 
 impl PushedSeries {
     /// Records the time of a sample, and returns the period in which its increase counts. Forgets a baseline
-    /// that is too old for it.
-    fn advance_to(&mut self, time: i64, interval: i64, report: &mut RuleReport) -> Option<Range<i64>> {
+    /// that is too old for it. The time of this process's `pause` does not age a baseline.
+    fn advance_to(
+        &mut self,
+        time: i64,
+        interval: i64,
+        pause: &Range<i64>,
+        report: &mut RuleReport,
+    ) -> Option<Range<i64>> {
+        let paused = (time.min(pause.end) - self.time.max(pause.start)).max(0);
         let gap = time - std::mem::replace(&mut self.time, time);
         let previous_gap = std::mem::replace(&mut self.gap, gap);
 
@@ -219,7 +226,7 @@ impl PushedSeries {
         let max_lag = retention(interval).min(MAX_WINDOWS * interval);
         report.count(Problem::ShortInterval, u64::from(gap.min(previous_gap) > max_lag));
 
-        if gap > counters::max_gap(previous_gap).min(retention(interval)) {
+        if gap - paused > counters::max_gap(previous_gap).min(retention(interval)) {
             self.baseline = UNKNOWN;
             self.histogram = None;
             return None;

@@ -254,6 +254,16 @@ impl Rule {
         matches!(self.kind, Kind::Window(_)) && self.outputs != [Output::Total]
     }
 
+    /// Whether all outputs add up increases, which can also count in a later window.
+    pub(crate) fn has_only_counters(&self) -> bool {
+        self.outputs.iter().all(|output| output.is_counter())
+    }
+
+    /// Whether each group is a single series.
+    pub(crate) fn keeps_all_labels(&self) -> bool {
+        self.by.is_empty() && self.without.is_empty()
+    }
+
     /// Whether an output is too low in a window in which a series has no baseline.
     pub(crate) fn has_increase(&self) -> bool {
         self.outputs.contains(&Output::Increase)

@@ -15,8 +15,6 @@ pub enum Problem {
     Duplicate,
     /// Samples were scraped at a longer interval than the rule's.
     ShortInterval,
-    /// Samples of targets that are distributed across a cluster were aggregated on one node.
-    NotClustered,
     /// Pushed samples were not aggregated.
     Pushed,
     /// Native histogram samples were ignored by an output.
@@ -55,7 +53,6 @@ impl Problem {
             Self::Conflict => "conflict",
             Self::Duplicate => "duplicate",
             Self::ShortInterval => "short_interval",
-            Self::NotClustered => "not_clustered",
             Self::Pushed => "pushed",
             Self::Histogram => "histogram",
             Self::Late => "late",
@@ -102,10 +99,6 @@ impl Problem {
             }
             Self::ShortInterval => {
                 "has gaps because its interval is shorter than that of its input; use a longer interval"
-            }
-            Self::NotClustered => {
-                "covers only this node's share of the targets, so the outputs of the nodes collide; set enabled \
-                 = true in the clustering block"
             }
             Self::Pushed => {
                 "forwards pushed series unchanged; they need a rule with interval and without the outputs sum, \

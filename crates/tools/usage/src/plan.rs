@@ -31,8 +31,6 @@ const PROTECTED_PREFIXES: [&str; 7] = [
 #[serde(rename_all = "camelCase")]
 pub struct Plan {
     pub(crate) component: String,
-    #[serde(skip)]
-    pub(crate) is_clustered: bool,
     /// The series of each metric that no query uses.
     pub(crate) dropped_metrics: BTreeMap<String, u64>,
     pub(crate) reduced_metrics: BTreeMap<String, ReducedMetric>,
@@ -101,7 +99,6 @@ impl Plan {
     pub fn new(usage: &Usage, inventory: &Inventory) -> Self {
         let mut plan = Self {
             component: inventory.component.clone(),
-            is_clustered: inventory.is_clustered,
             dropped_metrics: BTreeMap::new(),
             reduced_metrics: BTreeMap::new(),
             untyped_metrics: Names::new(),

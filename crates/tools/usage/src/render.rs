@@ -59,9 +59,7 @@ impl Plan {
             return String::new();
         }
 
-        let mut text = format!(
-            "\nprometheus.aggregate \"usage\" {{\nforward_to = [{writer}.receiver]\ntimestamps = \"output\"\n"
-        );
+        let mut text = format!("\nprometheus.aggregate \"usage\" {{\nforward_to = [{writer}.receiver]\n");
         if let Some(delay) = &self.delay {
             text += &format!(
                 "\n// Keep this 5s above the longest scrape_timeout of these metrics.\ndelay = \"{delay}\"\n"
@@ -82,10 +80,6 @@ impl Plan {
                  outputs = [\"{}\"]\nkeep_metric_names = true\n}}\n",
                 output.name()
             );
-        }
-
-        if self.is_clustered {
-            text += "\nclustering {\nenabled = true\n}\n";
         }
         text + "}\n"
     }

@@ -180,6 +180,16 @@ impl<C: CopyCall> Copies<C> {
         self.held.lock().values().flat_map(BTreeMap::values).map(|piece| piece.content.clone()).collect()
     }
 
+    /// Returns the pieces of the members whose names precede that of this node.
+    pub(crate) fn pieces_of_preceding_peers(&self) -> Vec<Bytes> {
+        let mut preceding = running_processes(&self.cluster);
+        preceding.retain(|process| process.name.as_str() < self.cluster.node_name());
+
+        let held = self.held.lock();
+        let copies = preceding.iter().filter_map(|process| held.get(process));
+        copies.flat_map(BTreeMap::values).map(|piece| piece.content.clone()).collect()
+    }
+
     /// Returns the pieces of the processes that are no longer members.
     pub(crate) fn pieces_of_lost_peers(&self) -> Vec<(ProcessId, Vec<Bytes>)> {
         if self.is_empty() {

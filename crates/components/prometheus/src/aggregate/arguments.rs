@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use aggregate::{RuleConfig, Rules, Settings, Timestamps, delay};
 use cluster::LostNodePolicy;
-use component::MetricsReceiver;
+use component::{MetricsReceiver, Setup};
 use syntax::Block;
+
+use crate::reach::Reach;
 
 /// Partials that wait for their window to be written may use this fraction of the memory limit.
 const PENDING_MEMORY_DIVISOR: usize = 8;
@@ -23,9 +25,9 @@ pub struct Arguments {
     /// Time between the end of a window and its output, from `"1s"` to `"10m"`. It must exceed the scrape
     /// timeout. Defaults to the longest `interval` plus 5 s, but at most 15 s.
     pub delay: Option<Duration>,
-    /// Timestamp of a window's results: `"window_end"`, or `"output"` for the end plus `delay`. With
+    /// Timestamp of a window's results: `"output"` for its end plus `delay`, or `"window_end"`. With
     /// `"window_end"`, `rate()` at the current time is too low.
-    #[syntax(default = "window_end".to_owned())]
+    #[syntax(default = "output".to_owned())]
     pub timestamps: String,
     /// Whether all samples of a pushed series reach the same node, which `total` and `increase` require.
     pub exclusive_pushes: bool,
@@ -35,7 +37,7 @@ pub struct Arguments {
     /// An aggregation rule. At least one is required. Each rule receives all input series.
     #[syntax(block)]
     pub rule: Vec<Rule>,
-    /// Aggregates across the nodes of the cluster.
+    /// Overrides which nodes aggregate together. By default, those with the same destination do.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -67,8 +69,8 @@ pub struct Rule {
 /// Distributes the groups across the nodes of the cluster.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Clustering {
-    /// Whether each group is written by one node, from the samples of all nodes. Requires
-    /// `--cluster.enabled`; otherwise this node writes all groups.
+    /// Whether each group is written by one node, from the samples of all nodes, whatever their destinations.
+    /// With `false`, or without `--cluster.enabled`, this node writes all groups from its own samples.
     #[syntax(required)]
     pub enabled: bool,
     /// Whether nodes without a majority resume when peer discovery drops the missing nodes, or after
@@ -114,6 +116,10 @@ impl Arguments {
         self.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
     }
 
+    pub(super) fn reach(&self, setup: &Setup) -> Reach {
+        Reach::of(self.clustering.as_ref().map(|clustering| clustering.enabled), setup)
+    }
+
     pub(super) fn lost_node_policy(&self) -> LostNodePolicy {
         match &self.clustering {
             Some(clustering) if clustering.forget_lost_nodes => LostNodePolicy::Forget,
@@ -130,6 +136,7 @@ impl Arguments {
         Rules::new(&configs, self.keep_input)
     }
 
+    /// Returns the settings of a node that has not found a peer of its sharing group.
     pub(super) fn settings(&self, rules: &Rules, has_cluster: bool) -> Settings {
         let longest_interval = Duration::from_millis(rules.longest_interval().unsigned_abs());
         let delay = self.delay.unwrap_or_else(|| delay::default_for(longest_interval));

@@ -1,6 +1,7 @@
 //! The transport of partials between the nodes of a cluster. The `aggregate` crate defines the messages.
 
 use std::collections::HashSet;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -11,10 +12,11 @@ use futures_util::stream::FuturesUnordered;
 use tokio::runtime::Handle;
 
 use super::shared::{Shared, process_of};
+use crate::reach::Reach;
 
 /// Delivers partials. Both bodies depend on the state of an aggregator, which therefore encodes them.
 struct SendPartials {
-    component: String,
+    scope: String,
 }
 
 impl PeerCall for SendPartials {
@@ -23,7 +25,7 @@ impl PeerCall for SendPartials {
     type Response = Bytes;
 
     fn scope(&self) -> Option<String> {
-        Some(self.component.clone())
+        Some(self.scope.clone())
     }
 }
 
@@ -32,7 +34,7 @@ pub(super) enum Outcome {
     Response(Bytes),
     /// The peer scrapes targets, but does not send their samples to the owners of the partitions.
     Absent,
-    /// The peer has no targets, and does not aggregate with this node.
+    /// The peer does not aggregate with this node, and has no targets or is not in its sharing group.
     Idle,
     Failed,
 }
@@ -45,29 +47,44 @@ pub(super) struct Exchange {
     shared: Arc<Shared>,
     call: SendPartials,
     busy_peers: HashSet<String>,
+    /// The peers that a node without partners has not found in its sharing group. If one of them joins the
+    /// group, it sends the first request.
+    outsiders: HashSet<String>,
     requests: FuturesUnordered<BoxFuture<'static, PeerResponse>>,
 }
 
 impl Exchange {
     /// Starts responding to peers.
     pub(super) fn new(shared: Arc<Shared>) -> Self {
-        let call = SendPartials { component: shared.id.to_string() };
+        let call = SendPartials { scope: shared.scope() };
         if let Some(cluster) = &shared.cluster {
             // Merging is too much work for the thread that sends heartbeats.
             let weak = Arc::downgrade(&shared);
+            let scope = call.scope.clone();
             cluster.calls().serve_on(&call, &Handle::current(), move |request| {
-                std::future::ready(respond(&weak, &request))
+                std::future::ready(respond(&weak, &scope, &request))
             });
         }
-        Self { shared, call, busy_peers: HashSet::new(), requests: FuturesUnordered::new() }
+        Self {
+            shared,
+            call,
+            busy_peers: HashSet::new(),
+            outsiders: HashSet::new(),
+            requests: FuturesUnordered::new(),
+        }
     }
 
     /// Starts the requests that the aggregator needs.
     pub(super) fn send(&mut self) {
         let Some(cluster) = &self.shared.cluster else { return };
 
-        for peer in cluster.peers().iter().filter(|peer| !peer.is_self) {
-            if self.busy_peers.contains(&peer.name) {
+        let members = cluster.peers();
+        let is_alone = !self.shared.aggregator.lock().is_clustered();
+        self.outsiders
+            .retain(|name| is_alone && members.binary_search_by(|peer| peer.name.cmp(name)).is_ok());
+
+        for peer in members.iter().filter(|peer| !peer.is_self) {
+            if self.busy_peers.contains(&peer.name) || self.outsiders.contains(&peer.name) {
                 continue;
             }
             let request = self.shared.aggregator.lock().request(&peer.name);
@@ -75,7 +92,17 @@ impl Exchange {
 
             self.busy_peers.insert(peer.name.clone());
             let response = cluster.calls().ask(&self.call, &peer.name, &request.into());
-            self.requests.push(Box::pin(await_outcome(cluster.clone(), peer.clone(), response)));
+            let outcome = await_outcome(cluster.clone(), peer.clone(), self.shared.reach(), response);
+            self.requests.push(Box::pin(outcome));
+        }
+    }
+
+    /// Sends the baselines that a pause has left without their targets to all peers, once they are due.
+    pub(super) fn send_orphans(&self) {
+        let request = self.shared.aggregator.lock().release_orphans();
+
+        if let (Some(request), Some(cluster)) = (request, &self.shared.cluster) {
+            attribution::spawn(cluster.calls().ask_others(&self.call, &request.into()));
         }
     }
 
@@ -108,6 +135,12 @@ impl Exchange {
 
         let mut aggregator = self.shared.aggregator.lock();
         match outcome {
+            Outcome::Response(_) if !aggregator.is_clustered() => {
+                self.shared.has_partner.store(true, Ordering::Relaxed);
+            }
+            Outcome::Idle if !aggregator.is_clustered() => {
+                self.outsiders.insert(peer);
+            }
             Outcome::Response(response) => aggregator.handle_response(&peer, Some(&response)),
             Outcome::Absent => aggregator.handle_absence(&peer),
             Outcome::Idle => aggregator.handle_idle_peer(&peer),
@@ -119,10 +152,12 @@ impl Exchange {
 async fn await_outcome(
     cluster: Cluster,
     peer: Peer,
+    reach: Reach,
     response: impl Future<Output = Result<Bytes, PeerError>>,
 ) -> PeerResponse {
     let outcome = match response.await {
         Ok(response) => Outcome::Response(response),
+        Err(error) if lacks_clustered_component(&error) && reach.is_group() => Outcome::Idle,
         Err(error) if lacks_clustered_component(&error) && has_been_working(&cluster, &peer) => {
             if peer.target_keys == Some(0) { Outcome::Idle } else { Outcome::Absent }
         }
@@ -146,11 +181,17 @@ fn has_been_working(cluster: &Cluster, before: &Peer) -> bool {
     before.state == State::Participant && cluster.peers().iter().any(is_same)
 }
 
-fn respond(shared: &Weak<Shared>, request: &[u8]) -> Result<Bytes, Rejection> {
+fn respond(shared: &Weak<Shared>, scope: &str, request: &[u8]) -> Result<Bytes, Rejection> {
     let shared = shared.upgrade().ok_or("the component was removed")?;
-    let mut aggregator = shared.aggregator.lock();
-    if !aggregator.is_clustered() {
+    let reach = shared.reach();
+    if reach == Reach::Node || reach.scope(&shared.id) != scope {
         return Err(Rejection::not_clustered());
+    }
+
+    let mut aggregator = shared.active_aggregator();
+    if !aggregator.is_clustered() {
+        shared.has_partner.store(true, Ordering::Relaxed);
+        return Err("the component is about to aggregate with its peers".into());
     }
 
     let response = aggregator.respond(request, shared.now());

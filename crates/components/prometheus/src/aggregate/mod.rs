@@ -1,5 +1,8 @@
 //! `prometheus.aggregate`: streaming aggregation. The `aggregate` crate computes the results. This module
 //! connects it to the pipeline, the clock, the cluster and the disk.
+//!
+//! Without a `clustering` block, a node works alone until it or a peer of its sharing group has input that
+//! needs the other. A replica, or a node with only the series of its host, thus needs no majority (ADR 119).
 
 mod arguments;
 #[cfg(test)]
@@ -18,6 +21,7 @@ mod status;
 mod tests;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use aggregate::{Aggregator, Participation, Rules, Settings};
@@ -39,9 +43,10 @@ use run_marker::RunMarker;
 use shared::{Input, Shared};
 use status::Status;
 
+use crate::reach::Reach;
 use crate::state_file::StateFile;
 
-/// The file that keeps the state of a component without clustering across a restart.
+/// The file that keeps the state of a component across a restart, unless `clustering` is enabled.
 const STATE_FILE: &str = "aggregate.state";
 /// The file in which the cluster keeps its voters for this component.
 const VOTER_FILE: &str = "aggregate.voters";
@@ -117,7 +122,7 @@ impl Component for Aggregate {
             legacy_gauges::take(setup.data_path()).map(|(_, record)| aggregator.recall_gauges(record, now));
 
         // This cannot wait for `run`: a batch before it would write totals that start from zero. With
-        // clustering, the state is only deleted, because other nodes may have continued its series.
+        // `enabled = true`, the state is only deleted, because other nodes may have continued its series.
         StateFile::new(setup.data_path(), STATE_FILE)
             .restore(|state| if settings.is_clustered { Some(()) } else { aggregator.restore(state, now) });
 
@@ -126,6 +131,8 @@ impl Component for Aggregate {
             aggregator: Mutex::new(aggregator),
             next: ArcSwap::from_pointee(next),
             cluster,
+            reach: Mutex::new(arguments.reach(setup)),
+            has_partner: AtomicBool::new(false),
             targets: setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default(),
             clock,
             is_test: setup.services().get::<TestDoubles>().is_some(),
@@ -201,15 +208,24 @@ enum LeaveCondition {
 impl Aggregate {
     fn update(&mut self, arguments: Arguments) -> Result<(), BuildError> {
         let rules = arguments.rules().map_err(BuildError::new)?;
-        let settings = arguments.settings(&rules, self.shared.cluster.is_some());
+        let mut settings = arguments.settings(&rules, self.shared.cluster.is_some());
         let next = Fanout::new(arguments.forward_to.clone(), &self.setup).map_err(BuildError::new)?;
         self.status.warning = lone_node_warning(&arguments, &rules, settings);
+
+        let reach = arguments.reach(&self.setup);
+        let has_other_peers = std::mem::replace(&mut *self.shared.reach.lock(), reach) != reach;
+        if has_other_peers {
+            self.shared.has_partner.store(false, Ordering::Relaxed);
+            self.exchange = Exchange::new(self.shared.clone());
+        } else {
+            settings.is_clustered = self.partitions.is_clustered();
+        }
 
         let markers = self.shared.aggregator.lock().configure(rules, settings, self.shared.now());
         // The markers belong to the receivers that got the series.
         self.shared.forward(markers);
         self.shared.next.store(Arc::new(next));
-        if settings.is_clustered != self.partitions.is_clustered() {
+        if has_other_peers && (settings.is_clustered || self.partitions.is_clustered()) {
             self.partitions.discard_all();
             self.partitions = Partitions::new(self.shared.clone(), settings.is_clustered);
         }
@@ -261,24 +277,54 @@ impl Aggregate {
         let is_slow_tick = self.tick_count.is_multiple_of(SLOW_TICKS);
         let now = self.shared.now();
         self.shared.follow_members();
+        if self.is_alone_in_group() {
+            self.seek_partners(now);
+        }
         self.follow_majority(now);
 
         let mut aggregator = self.shared.aggregator.lock();
         aggregator.set_group_memory(group_memory());
         let markers = aggregator.tick(now);
         self.run_marker.update(aggregator.coverage());
+        // The peers of a node that has just started may be writing the same series.
+        let awaits_partners = self.is_alone_in_group() && aggregator.is_reuniting(now);
         drop(aggregator);
         self.shared.forward(markers);
 
         if self.partitions.is_clustered() {
             self.exchange.send();
         }
-        if self.majority == Majority::Held || !self.partitions.is_clustered() {
+        self.exchange.send_orphans();
+        if !awaits_partners && (self.majority == Majority::Held || !self.partitions.is_clustered()) {
             self.partitions.write(now);
         }
         if is_slow_tick {
             self.report();
         }
+    }
+
+    /// Whether the node has a sharing group, but does not aggregate with any peer yet.
+    fn is_alone_in_group(&self) -> bool {
+        self.shared.reach().is_group() && !self.partitions.is_clustered()
+    }
+
+    /// Looks for a peer of the sharing group if the input needs one, and aggregates with it once it is found.
+    fn seek_partners(&mut self, now: i64) {
+        if !self.shared.has_partner.load(Ordering::Relaxed) {
+            if self.shared.aggregator.lock().needs_peers() {
+                self.exchange.send();
+            }
+            return;
+        }
+
+        let last_totals = self.shared.aggregator.lock().join_peers(now);
+        if !last_totals.is_empty() {
+            self.shared.forward(last_totals);
+            self.shared.flush_outputs();
+        }
+
+        self.partitions = Partitions::new(self.shared.clone(), true);
+        self.watch_majority(LostNodePolicy::Wait);
     }
 
     /// Discards the state when the majority is lost, and claims the partitions again when it has returned.
@@ -380,6 +426,16 @@ impl Aggregate {
             // A peer that misses this omits a few windows if the node restarts at once.
             let _ = tokio::time::timeout(DEPARTURE_TIMEOUT, self.exchange.depart()).await;
         }
+
+        // The baselines of the node's own targets stay, and so do the partitions of the group's last node.
+        if self.shared.reach().is_group() {
+            if self.shared.aggregator.lock().has_partners() {
+                self.partitions.discard_all();
+                self.store().await;
+            } else if self.store().await {
+                self.run_marker.clear().await;
+            }
+        }
     }
 
     fn interrupt_gauges(&self) {
@@ -404,13 +460,20 @@ impl Aggregate {
 
     /// Writes the due windows, and stores the remaining state for the next start.
     async fn save(&mut self) {
+        // It is too late to join a peer.
+        *self.shared.reach.lock() = Reach::Node;
         self.tick();
         self.interrupt_gauges();
 
-        let state = self.shared.aggregator.lock().snapshot(self.shared.now());
-        if StateFile::new(self.setup.data_path(), STATE_FILE).save(state.unwrap_or_default()).await {
+        if self.store().await {
             self.run_marker.clear().await;
         }
+    }
+
+    /// Moves all state to the disk, and returns whether that has succeeded.
+    async fn store(&mut self) -> bool {
+        let state = self.shared.aggregator.lock().snapshot(self.shared.now());
+        StateFile::new(self.setup.data_path(), STATE_FILE).save(state.unwrap_or_default()).await
     }
 }
 

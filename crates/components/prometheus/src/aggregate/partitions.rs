@@ -36,7 +36,7 @@ impl Partitions {
         let keys = shared.aggregator.lock().keys().to_vec();
         let mut held = BTreeMap::new();
         let claims =
-            shared.cluster.as_ref().filter(|_| is_clustered).map(|cluster| cluster.claims(&shared.id));
+            shared.cluster.as_ref().filter(|_| is_clustered).map(|cluster| cluster.claims(&shared.scope()));
         if let Some(claims) = &claims {
             claims.set_kind(KeyKind::Partition);
             let weak = Arc::downgrade(&shared);
@@ -109,12 +109,20 @@ impl Partitions {
             fetcher.fetch(source_of(key), limits_behind(&**self.shared.next.load()));
         }
 
+        let is_free = matches!(reason, StartReason::Free { .. });
+        let is_regained = is_free && self.shared.aggregator.lock().regain(index, self.shared.now());
+        if !is_regained {
+            self.acquire(index, state.as_deref());
+        }
+    }
+
+    fn acquire(&self, index: usize, state: Option<&[u8]>) {
         // Totals without state start from zero. A later sample of their previous owner would look like an
         // increase of the whole total, so they omit the windows that it may still write.
         let overlap =
             self.shared.cluster.as_ref().map_or(Duration::ZERO, Cluster::time_until_lost_nodes_stop);
         let starts_at = self.shared.now() + overlap.as_millis() as i64;
-        self.shared.aggregator.lock().acquire(index, state.as_deref(), starts_at);
+        self.shared.aggregator.lock().acquire(index, state, starts_at);
     }
 
     fn stop(&mut self, stop: StopEvent) {
@@ -129,9 +137,12 @@ impl Partitions {
                 handover.with_state(state.into());
             }
             self.shared.flush_outputs();
+        } else if stop.reason == StopCause::Fenced {
+            self.shared.aggregator.lock().suspend(index);
+            self.import_downstream(stop.key, None);
         } else {
             let markers = self.shared.aggregator.lock().discard(index);
-            // In the other cases, another node may continue the series.
+            // In the other case, another node may continue the series.
             if stop.reason == StopCause::Undiscovered {
                 self.shared.forward(markers);
             }
@@ -155,6 +166,11 @@ impl Partitions {
 
         for (index, lease) in &self.held {
             let key = self.keys[*index];
+
+            // A peer has turned out to have had the partition during a pause of this node.
+            if !self.shared.aggregator.lock().holds(*index) {
+                self.acquire(*index, None);
+            }
 
             // A limit would reject the results that it does not know yet.
             let is_fetching = self.fetcher.as_ref().is_some_and(|fetcher| fetcher.pending(key).is_some());
@@ -181,7 +197,10 @@ impl Partitions {
     /// Gives up all partitions and their state, without staleness markers.
     pub(super) fn discard_all(&mut self) {
         self.claims = None;
-        for index in std::mem::take(&mut self.held).into_keys() {
+        self.held.clear();
+
+        // Suspended partitions have no lease.
+        for index in 0..PARTITIONS {
             self.shared.aggregator.lock().discard(index);
         }
     }

@@ -1,6 +1,7 @@
 //! The state that the run loop shares with senders and peers, and the component's input.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::UNIX_EPOCH;
 
 use aggregate::{Aggregator, KeySharing, PeerProcess};
@@ -10,8 +11,10 @@ use component::Fanout;
 use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
 use model::source_state::{SourceId, SourceState, StateRole};
 use model::{Batch, Slot};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use scrape::TargetRegistry;
+
+use crate::reach::Reach;
 
 pub(super) struct Shared {
     pub(super) id: String,
@@ -19,6 +22,9 @@ pub(super) struct Shared {
     pub(super) aggregator: Mutex<Aggregator>,
     pub(super) next: ArcSwap<Fanout>,
     pub(super) cluster: Option<Cluster>,
+    pub(super) reach: Mutex<Reach>,
+    /// Whether a peer of the same sharing group has sent a request or a response.
+    pub(super) has_partner: AtomicBool,
     pub(super) targets: TargetRegistry,
     pub(super) clock: Clock,
     /// Whether the component runs in `collector test`, where each batch is a complete window.
@@ -44,6 +50,22 @@ impl Shared {
         now_ms(&self.clock)
     }
 
+    pub(super) fn reach(&self) -> Reach {
+        *self.reach.lock()
+    }
+
+    /// See [`Reach::scope`].
+    pub(super) fn scope(&self) -> String {
+        self.reach().scope(&self.id)
+    }
+
+    /// Locks the aggregator for an input that may be the first after a pause of the process.
+    pub(super) fn active_aggregator(&self) -> MutexGuard<'_, Aggregator> {
+        let mut aggregator = self.aggregator.lock();
+        aggregator.record_activity(self.now());
+        aggregator
+    }
+
     pub(super) fn forward(&self, batches: Vec<Batch>) {
         for batch in batches {
             self.next.load().consume(batch);
@@ -62,7 +84,7 @@ impl Shared {
         let latest_loss = cluster.lost_nodes().iter().map(|node| node.ago).min();
 
         let now = self.now();
-        let mut aggregator = self.aggregator.lock();
+        let mut aggregator = self.active_aggregator();
         aggregator.set_peers(&peers, now);
         if let Some(ago) = latest_loss {
             aggregator.record_crash(now - ago.as_millis() as i64);
@@ -115,7 +137,7 @@ impl SourceState for Shared {
     }
 
     fn import(&self, source: SourceId, state: Option<&[u8]>) {
-        self.aggregator.lock().import_source(source, state);
+        self.active_aggregator().import_source(source, state);
     }
 }
 
@@ -131,7 +153,7 @@ impl Consume<Samples> for Input {
         }
 
         let now = shared.now();
-        let mut aggregator = shared.aggregator.lock();
+        let mut aggregator = shared.active_aggregator();
         let outputs = if shared.is_test {
             batch.slot = Some(Slot::default());
             aggregator.evaluate(&batch)

@@ -177,7 +177,7 @@ pub(super) fn describe_exclusion(majority: Majority, watch: &MajorityWatch, clus
     };
     let remedy = match watch.policy() {
         LostNodePolicy::Wait => {
-            "If they are gone for good, set forget_lost_nodes = true in the clustering block"
+            "If they are gone for good, set forget_lost_nodes = true in an enabled clustering block"
         }
         LostNodePolicy::Forget => {
             "Nodes that are gone stop counting when peer discovery drops them, or after --cluster.forget-after"

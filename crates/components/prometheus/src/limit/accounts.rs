@@ -10,6 +10,7 @@ use prometheus::{GaugeVec, IntCounterVec};
 use super::Arguments;
 use super::holders::{Holders, SeriesId};
 use super::ledger::{self, Grant, Report, Usage, initial_allowance};
+use super::own_series::{Funding, OwnSeries};
 
 /// The account of the label values that exceed `max_label_values` or [`MAX_VALUE_BYTES`].
 pub(super) const OVERFLOW: &str = "__overflow__";
@@ -44,18 +45,19 @@ struct Balance {
 }
 
 impl Balance {
-    fn available(&self) -> u64 {
+    fn available(&self, funding: Funding) -> u64 {
         if self.budget == 0 {
             return u64::MAX;
         }
-        self.budget.saturating_sub(self.used).min(self.allowance.unwrap_or(u64::MAX))
+        let allowance = self.allowance.filter(|_| funding == Funding::Allowance);
+        self.budget.saturating_sub(self.used).min(allowance.unwrap_or(u64::MAX))
     }
 }
 
 impl Account {
     /// Returns the number of series that can be admitted now.
-    pub(super) fn available(&self) -> u64 {
-        self.balance.lock().available()
+    pub(super) fn available(&self, funding: Funding) -> u64 {
+        self.balance.lock().available(funding)
     }
 
     /// Returns the maximum number of series on all nodes; 0 is no limit.
@@ -64,12 +66,14 @@ impl Account {
     }
 
     /// Admits all of these series or none. The caller must pass each one to [`Account::hold_admitted`].
-    pub(super) fn try_admit(&self, series: u64) -> bool {
+    pub(super) fn try_admit(&self, series: u64, funding: Funding) -> bool {
         let mut balance = self.balance.lock();
-        let fits = series <= balance.available();
+        let fits = series <= balance.available(funding);
         if fits {
             balance.used += series;
-            balance.allowance = balance.allowance.map(|allowance| allowance.saturating_sub(series));
+            if funding == Funding::Allowance {
+                balance.allowance = balance.allowance.map(|allowance| allowance.saturating_sub(series));
+            }
         }
         fits
     }
@@ -206,9 +210,18 @@ struct Table {
     /// The round of the last report, until its grant arrives.
     round: Option<u64>,
     last_grant: u64,
+    own_series: HashMap<Arc<str>, OwnSeries>,
+    /// The number of pushed series of each label value that a peer has too, and reports.
+    reported_by_peers: HashMap<String, u64>,
 }
 
 impl Table {
+    /// Returns the number of admitted series that other nodes report in place of this one.
+    fn unreported(&self, value: &str) -> u64 {
+        let own = self.own_series.get(value).map_or(0, |own| own.unreported(self.nodes));
+        own + self.reported_by_peers.get(value).copied().unwrap_or(0)
+    }
+
     fn budget_of(&self, value: &str) -> u64 {
         self.overrides.get(value).copied().unwrap_or(self.max_series)
     }
@@ -256,6 +269,21 @@ impl Accounts {
         table.get_or_create(if has_own_account { value } else { OVERFLOW })
     }
 
+    /// Returns the number of nodes in the last grant, or 0 before the first one.
+    pub(super) fn nodes(&self) -> u64 {
+        self.table.lock().nodes
+    }
+
+    /// Sets the series of each label value that this node has admitted from its own budget.
+    pub(super) fn set_own_series(&self, series: HashMap<Arc<str>, OwnSeries>) {
+        self.table.lock().own_series = series;
+    }
+
+    /// Sets the number of pushed series of each label value that a peer reports.
+    pub(super) fn set_reported_by_peers(&self, series: HashMap<String, u64>) {
+        self.table.lock().reported_by_peers = series;
+    }
+
     /// Records samples that exceed the budget of an account.
     pub(super) fn record_excess(&self, account: &Account, samples: u64, is_dropped: bool, now: u64) {
         account.balance.lock().exceeded_until = now + EXCEEDED_MS;
@@ -298,7 +326,7 @@ impl Accounts {
     pub(super) fn is_contested(&self) -> bool {
         self.table.lock().accounts.values().any(|account| {
             let balance = account.balance.lock();
-            balance.used > 0 && (balance.available() == 0 || balance.excess > 0)
+            balance.used > 0 && (balance.available(Funding::Allowance) == 0 || balance.excess > 0)
         })
     }
 
@@ -312,7 +340,7 @@ impl Accounts {
             if balance.budget > 0 {
                 let in_transit: u64 = balance.in_transit.iter().map(|(_, series)| series).sum();
                 let usage = Usage {
-                    used: balance.used + in_transit,
+                    used: balance.used.saturating_sub(table.unreported(value)) + in_transit,
                     allowance: balance.allowance.unwrap_or(0),
                     excess: balance.excess,
                 };

@@ -19,6 +19,7 @@ use super::source::Placement;
 use crate::admissions::{
     Admissions, Destination, Origin, Record, respond_to_successors, running_processes, successor,
 };
+use crate::reach::Reach;
 
 /// The sources that were restored from the file of the previous process.
 struct RestoredFile {
@@ -115,9 +116,12 @@ impl Admissions for LimitAdmissions {
         }
 
         // Series that stay on this node take none of a peer's own budget.
-        if !self.stage.load().is_clustered {
-            records.retain(|record| matches!(record.origin, Origin::Assigned(_)));
-        }
+        let limiter = self.limiter();
+        records.retain(|record| match record.origin {
+            Origin::Assigned(_) => true,
+            Origin::Pushed => limiter.reach == Reach::Cluster || limiter.accounts.nodes() > 1,
+            _ => limiter.reach == Reach::Cluster,
+        });
 
         // On the peer, they wait for the return of this node.
         for record in &mut records {

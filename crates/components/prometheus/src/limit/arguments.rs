@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::MetricsReceiver;
+use component::{MetricsReceiver, Setup};
 use syntax::Block;
+
+use crate::reach::Reach;
 
 const MIN_IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -37,16 +39,16 @@ pub struct Arguments {
     /// `max_series`, unless they are in `overrides`.
     #[syntax(default = 2000)]
     pub max_label_values: usize,
-    /// Applies the budgets to the whole cluster instead of to each node.
+    /// Overrides which nodes share the budgets. By default, those with the same destination do.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
 
-/// Applies the budgets to the whole cluster instead of to each node.
+/// Overrides which nodes share the budgets.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Clustering {
-    /// Whether the nodes share the budgets. Requires `--cluster.enabled`; otherwise each node has the full
-    /// budgets.
+    /// Whether all nodes share the budgets, whatever their destinations. With `false`, or without
+    /// `--cluster.enabled`, each node has the full budgets.
     #[syntax(required)]
     pub enabled: bool,
 }
@@ -73,8 +75,8 @@ impl Arguments {
         Ok(())
     }
 
-    pub(super) fn is_clustered(&self) -> bool {
-        self.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
+    pub(super) fn reach(&self, setup: &Setup) -> Reach {
+        Reach::of(self.clustering.as_ref().map(|clustering| clustering.enabled), setup)
     }
 
     pub(super) fn is_enforced(&self) -> bool {

@@ -2,13 +2,13 @@
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
-use std::time::Instant;
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup, StateLimit};
 use model::Batch;
 use model::source_state::{SourceId, SourceState, StateRole};
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::accounts::{AccountMetrics, Accounts, Summary};
 use super::peer_series::PeerSeries;
@@ -17,16 +17,18 @@ use super::source::{Placement, Rejection, Source};
 use super::state::{self, SeriesList};
 use super::target_tag::TargetTag;
 use crate::admissions::{Origin, PIECE_BYTES, Record, Successor};
+use crate::reach::Reach;
 
 /// The admitted series may use the memory limit divided by this.
 const MEMORY_DIVISOR: usize = 8;
 
 type SharedSource = Arc<Mutex<Source>>;
 
-/// The state of the component. It persists through reloads that keep the label and the clustering setting.
+/// The state of the component. It persists through reloads that keep the label and the reach.
 pub(super) struct Limiter {
     component_id: Box<str>,
     pub(super) label: Box<str>,
+    pub(super) reach: Reach,
     pub(super) accounts: Accounts,
     pub(super) state_limit: StateLimit,
     /// Series that are not scraped share the key `None`, because they can arrive on any connection.
@@ -36,12 +38,13 @@ pub(super) struct Limiter {
 }
 
 impl Limiter {
-    pub(super) fn new(label: &str, is_shared: bool, setup: &Setup) -> Result<Self, BuildError> {
+    pub(super) fn new(label: &str, reach: Reach, setup: &Setup) -> Result<Self, BuildError> {
         let metrics = AccountMetrics::new(setup.metrics()).map_err(BuildError::new)?;
         Ok(Self {
             component_id: setup.id().into(),
             label: label.into(),
-            accounts: Accounts::new(is_shared, metrics),
+            reach,
+            accounts: Accounts::new(reach != Reach::Node, metrics),
             state_limit: StateLimit::new(setup, "series", MEMORY_DIVISOR)?,
             sources: Mutex::default(),
             peer_series: ArcSwap::default(),
@@ -71,11 +74,15 @@ impl Limiter {
         release_continued(&sources, now);
 
         let mut excess = HashMap::new();
+        let mut own = HashMap::new();
         for source in sources {
             let mut source = source.lock();
             source.sweep(idle_timeout, now);
             source.count_excess(&mut excess, now);
+            source.count_own(self.reach, &mut own);
         }
+        self.accounts.set_own_series(own);
+
         // A source with another reference is about to receive a batch.
         self.sources.lock().retain(|_, source| Arc::strong_count(source) > 1 || !source.lock().is_empty());
         self.accounts.refresh(&excess, now)
@@ -198,13 +205,13 @@ impl Limiter {
         self.sources.lock().contains_key(&None)
     }
 
-    /// Returns the hashes of the admitted pushed series that have a budget.
-    pub(super) fn pushed_hashes(&self) -> Vec<u64> {
+    /// Returns the hashes of the admitted pushed series that have a budget, with their label values.
+    pub(super) fn pushed_hashes(&self) -> Vec<(String, Vec<u64>)> {
         let Some(shared) = self.sources.lock().get(&None).cloned() else { return Vec::new() };
         let source = shared.lock();
 
         let limited = source.admitted().into_iter().filter(|list| self.accounts.get(list.value).budget() > 0);
-        limited.flat_map(|list| list.hashes).collect()
+        limited.map(|list| (list.value.to_owned(), list.hashes)).collect()
     }
 
     /// Replaces the pushed series that other nodes have admitted.

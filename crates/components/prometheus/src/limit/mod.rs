@@ -10,6 +10,7 @@ mod arguments;
 mod holders;
 mod ledger;
 mod limiter;
+mod own_series;
 mod peer_series;
 mod permissions;
 mod pushed;
@@ -32,7 +33,7 @@ use component::{
     TapEvent,
 };
 use model::Batch;
-use model::flow::{Consume, CopyCost, Samples, Visitor};
+use model::flow::{Capacity, Consume, CopyCost, Samples, Visitor};
 use model::source_state::SourceId;
 use tokio::time::Instant;
 
@@ -44,6 +45,7 @@ use rounds::Start;
 
 use crate::admissions::{Checkpoints, Recovery};
 use crate::inspection::{Inspection, SeriesLimit};
+use crate::reach::Reach;
 use crate::state_file::StateFile;
 
 /// The file that keeps the admitted series across a restart.
@@ -52,6 +54,8 @@ const STATE_FILE: &str = "limit.state";
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The time without a grant after which the component is degraded.
 const GRANT_TIMEOUT_MS: u64 = 30_000;
+/// How long senders must retry while a starting node has no share. It covers the delay after a restart.
+const FIRST_GRANT_TIMEOUT_MS: u64 = 10_000;
 /// The maximum number of label values in the health message.
 const MAX_LISTED_VALUES: usize = 5;
 
@@ -77,7 +81,6 @@ struct Stage {
     next: Fanout,
     tap: Tap,
     is_enforced: bool,
-    is_clustered: bool,
     idle_timeout_ms: u64,
 }
 
@@ -85,10 +88,9 @@ impl Stage {
     /// Creates a stage, with a new limiter unless one is given.
     fn new(arguments: &Arguments, limiter: Option<Arc<Limiter>>, setup: &Setup) -> Result<Self, BuildError> {
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
-        let is_shared = arguments.is_clustered() && setup.services().get::<Cluster>().is_some();
         let limiter = match limiter {
             Some(limiter) => limiter,
-            None => Arc::new(Limiter::new(&arguments.label, is_shared, setup)?),
+            None => Arc::new(Limiter::new(&arguments.label, arguments.reach(setup), setup)?),
         };
         limiter.accounts.configure(arguments);
         Ok(Self {
@@ -96,21 +98,29 @@ impl Stage {
             next: next.without_tap(),
             tap: setup.tap().clone(),
             is_enforced: arguments.is_enforced(),
-            is_clustered: arguments.is_clustered(),
             idle_timeout_ms: u64::try_from(arguments.idle_timeout.as_millis()).unwrap_or(u64::MAX),
         })
     }
 
     fn join_rounds(&self, setup: &Setup, start: Start) -> Rounds {
-        let Some(cluster) = setup.services().get::<Cluster>().filter(|_| self.is_clustered) else {
+        let reach = self.limiter.reach;
+        let Some(cluster) = setup.services().get::<Cluster>().filter(|_| reach != Reach::Node) else {
             return Box::pin(std::future::pending::<()>());
         };
 
-        let rounds = rounds::join(&cluster, setup.id(), self.limiter.clone(), start);
+        let rounds = rounds::join(&cluster, &reach.scope(setup.id()), self.limiter.clone(), start);
         let pushed = pushed::join(&cluster, setup, self.limiter.clone());
         Box::pin(async {
             tokio::join!(rounds, pushed);
         })
+    }
+
+    /// Whether the node has just started, and would drop new series that fit into their budgets.
+    fn awaits_first_grant(&self) -> bool {
+        let limiter = &self.limiter;
+        let is_starting = limiter.reach.is_group() && limiter.now() < FIRST_GRANT_TIMEOUT_MS;
+
+        self.is_enforced && is_starting && limiter.accounts.nodes() == 0
     }
 
     /// Publishes a sample of the batch to live debugging. `rejected` are the rows that are dropped.
@@ -269,7 +279,7 @@ impl Limit {
     fn update(&mut self, arguments: &Arguments, setup: &Setup) -> Result<(), BuildError> {
         let previous = self.stage.load_full();
         let keeps_state =
-            arguments.label == *previous.limiter.label && arguments.is_clustered() == previous.is_clustered;
+            arguments.label == *previous.limiter.label && arguments.reach(setup) == previous.limiter.reach;
         let stage = Stage::new(arguments, keeps_state.then(|| previous.limiter.clone()), setup)?;
         if !keeps_state {
             // The previous claim of the leadership must end before the new one begins.
@@ -305,6 +315,9 @@ impl Consume<Samples> for Input {
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         let stage = self.0.load();
         stage.next.walk((), visitor);
+        if stage.awaits_first_grant() {
+            visitor.gate(&Capacity::Blocked);
+        }
         visitor.state(&*stage.limiter);
     }
 

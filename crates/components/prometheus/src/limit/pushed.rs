@@ -1,5 +1,7 @@
-//! Shares the admitted pushed series between all nodes, because a sender can switch to any of them.
+//! Shares the admitted pushed series between all nodes, because a sender can switch to any of them. Of
+//! the nodes that have a series, the one with the first name reports it in the rounds.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,28 +22,55 @@ pub(super) fn join(
     setup: &Setup,
     limiter: Arc<Limiter>,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let copies = Copies::open(cluster, setup, SharePushed { limit: setup.id().to_owned() });
+    let copies = Copies::open(cluster, setup, SharePushed { limit: limiter.reach.scope(setup.id()) });
     let sender = CopySender::new(&copies, Audience::AllPeers);
 
     async move {
-        tokio::join!(send_copies(sender, &limiter), apply_copies(&copies, &limiter));
+        tokio::join!(send_copies(sender, &copies, &limiter), apply_copies(&copies, &limiter));
     }
 }
 
-async fn send_copies(mut sender: CopySender<SharePushed>, limiter: &Arc<Limiter>) {
+async fn send_copies(
+    mut sender: CopySender<SharePushed>,
+    copies: &Copies<SharePushed>,
+    limiter: &Arc<Limiter>,
+) {
     loop {
-        let interval = sender.replace(&encode_own_series(limiter).await).await;
+        let own = list_own_series(copies, limiter).await;
+        limiter.accounts.set_reported_by_peers(own.reported_by_peers);
+
+        let interval = sender.replace(&own.pieces).await;
         tokio::time::sleep(interval).await;
     }
 }
 
-async fn encode_own_series(limiter: &Arc<Limiter>) -> Vec<Bytes> {
+/// The pushed series of this node.
+#[derive(Default)]
+struct PushedSeries {
+    pieces: Vec<Bytes>,
+    /// How many of them a peer reports, by label value.
+    reported_by_peers: HashMap<String, u64>,
+}
+
+async fn list_own_series(copies: &Copies<SharePushed>, limiter: &Arc<Limiter>) -> PushedSeries {
     if !limiter.has_pushes() {
-        return Vec::new();
+        return PushedSeries::default();
     }
 
     let limiter = limiter.clone();
-    attribution::spawn_blocking(move || PeerSeries::encode(limiter.pushed_hashes())).await.unwrap_or_default()
+    let preceding = PeerSeries::new(copies.pieces_of_preceding_peers());
+    let list = move || {
+        let mut all = Vec::new();
+        let mut reported_by_peers = HashMap::new();
+
+        for (value, hashes) in limiter.pushed_hashes() {
+            let count = hashes.iter().filter(|hash| preceding.contains(**hash)).count();
+            *reported_by_peers.entry(value).or_default() += count as u64;
+            all.extend(hashes);
+        }
+        PushedSeries { pieces: PeerSeries::encode(all), reported_by_peers }
+    };
+    attribution::spawn_blocking(list).await.unwrap_or_default()
 }
 
 /// The copy of a lost peer applies until it expires. By then, the holder of its backup lists its series.

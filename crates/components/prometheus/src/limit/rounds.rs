@@ -31,7 +31,7 @@ pub(super) enum Start {
 
 /// Collects the report of a node, or sends it a grant.
 struct LedgerCall {
-    component: String,
+    scope: String,
 }
 
 impl PeerCall for LedgerCall {
@@ -40,7 +40,7 @@ impl PeerCall for LedgerCall {
     type Response = OptionalReport;
 
     fn scope(&self) -> Option<String> {
-        Some(self.component.clone())
+        Some(self.scope.clone())
     }
 }
 
@@ -78,16 +78,16 @@ struct Member {
 /// Joins the rounds of a component. The future runs them while this node is the leader, and never completes.
 pub(super) fn join(
     cluster: &Cluster,
-    component_id: &str,
+    scope: &str,
     limiter: Arc<Limiter>,
     start: Start,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let call = LedgerCall { component: component_id.to_owned() };
+    let call = LedgerCall { scope: scope.to_owned() };
     let member = Arc::new(Member { cluster: cluster.clone(), call, limiter });
     let weak = Arc::downgrade(&member);
     cluster.calls().serve(&member.call, move |request| std::future::ready(respond(&weak, &request)));
 
-    let mut leadership = Leadership::new(Some(cluster), component_id);
+    let mut leadership = Leadership::new(Some(cluster), scope);
     async move {
         if start == Start::Restored {
             tokio::time::sleep(RESTART_DELAY).await;

@@ -13,9 +13,11 @@ use scrape::series::{MetricSizes, group_hash, is_report_series};
 use super::accounts::Account;
 use super::holders::SeriesId;
 use super::limiter::Limiter;
+use super::own_series::{Funding, OwnSeries};
 use super::permissions::Permissions;
 use super::state::SeriesList;
 use super::target_tag::TargetTag;
+use crate::reach::Reach;
 
 /// The estimated memory of an admitted series: its entries in the tables of the source and the account, with
 /// spare capacity, and its hash in a plan.
@@ -89,8 +91,8 @@ struct Candidate {
 }
 
 impl Plan {
-    fn is_outdated(&self, generation: u64) -> bool {
-        let has_capacity = |excess: &Excess| excess.account.available() >= excess.smallest_group;
+    fn is_outdated(&self, generation: u64, funding: Funding) -> bool {
+        let has_capacity = |excess: &Excess| excess.account.available(funding) >= excess.smallest_group;
         match self.generation {
             None => true,
             Some(_) if self.rejected.is_empty() => false,
@@ -170,6 +172,9 @@ pub(super) struct Source {
     pub(super) targets: HashSet<TargetTag>,
     /// The rank of the replica, or 0 for pushed series.
     replica: u32,
+    is_pushed: bool,
+    /// The number of series by label value, with the `generation` and the total that it was counted at.
+    counts: ((u64, usize), HashMap<Arc<str>, u64>),
     activity: Activity,
     /// Keyed by chunk ID.
     plans: HashMap<u64, Plan>,
@@ -194,6 +199,8 @@ impl Source {
             series: HashMap::new(),
             targets: HashSet::new(),
             replica: id.map_or(0, |id| id.replica),
+            is_pushed: id.is_none(),
+            counts: Default::default(),
             activity: Activity::Active { last_seen: now },
             plans: HashMap::new(),
             generation: 0,
@@ -278,7 +285,8 @@ impl Source {
             let cached = if is_cacheable { self.plans.remove(&chunk.id()) } else { None };
             plans.push(cached.unwrap_or_else(|| Plan { chunk: Arc::downgrade(chunk), ..Plan::default() }));
         }
-        if plans.iter().any(|plan| plan.is_outdated(self.generation)) {
+        let funding = self.funding(limiter.reach);
+        if plans.iter().any(|plan| plan.is_outdated(self.generation, funding)) {
             self.decide(batch, &mut plans, limiter, now);
         }
         for excess in plans.iter().flat_map(|plan| &plan.excess) {
@@ -438,7 +446,7 @@ impl Source {
             }
         }
         if !groups.is_empty() && limiter.state_limit.allows(SERIES_BYTES) {
-            admit_groups(&mut groups, batch, &limiter.label);
+            admit_groups(&mut groups, batch, &limiter.label, self.funding(limiter.reach));
         }
         for Candidate { plan, row, hash, group } in candidates {
             let (plan, group) = (&mut plans[plan], &groups[group]);
@@ -519,6 +527,35 @@ impl Source {
         }
     }
 
+    fn funding(&self, reach: Reach) -> Funding {
+        let is_own_target = self.placement == Placement::Local && !self.is_pushed;
+        if is_own_target && reach.is_group() { Funding::OwnBudget } else { Funding::Allowance }
+    }
+
+    /// Adds the series that the node's own budget funds to `totals`, by label value.
+    pub(super) fn count_own(&mut self, reach: Reach, totals: &mut HashMap<Arc<str>, OwnSeries>) {
+        if self.funding(reach) != Funding::OwnBudget {
+            return;
+        }
+
+        let (counted_at, counts) = &mut self.counts;
+        let version = (self.generation, self.series.len());
+        if std::mem::replace(counted_at, version) != version {
+            counts.clear();
+            for admitted in self.series.values() {
+                *counts.entry(admitted.account.value.clone()).or_default() += 1;
+            }
+        }
+
+        for (value, count) in &*counts {
+            let total = totals.entry(value.clone()).or_default();
+            match self.activity {
+                Activity::Active { .. } => total.active += count,
+                Activity::Silent { .. } => total.silent += count,
+            }
+        }
+    }
+
     /// Returns the hashes of the admitted series by target and account.
     pub(super) fn admitted(&self) -> Vec<SeriesList<'_>> {
         let mut lists: HashMap<(TargetTag, &str), SeriesList<'_>> = HashMap::new();
@@ -569,8 +606,8 @@ impl Drop for Source {
 }
 
 /// Admits the groups that fit, in the order of the page and with large metrics last.
-fn admit_groups(groups: &mut [Group<'_>], batch: &Batch, label: &str) {
-    let sizes = contested_sizes(groups, batch, label);
+fn admit_groups(groups: &mut [Group<'_>], batch: &Batch, label: &str, funding: Funding) {
+    let sizes = contested_sizes(groups, batch, label, funding);
 
     let mut ordered: Vec<&mut Group<'_>> = groups.iter_mut().collect();
     ordered.sort_by_cached_key(|group| {
@@ -581,19 +618,25 @@ fn admit_groups(groups: &mut [Group<'_>], batch: &Batch, label: &str) {
     });
 
     for group in ordered {
-        group.is_admitted = group.account.try_admit(group.size);
+        group.is_admitted = group.account.try_admit(group.size, funding);
     }
 }
 
 /// Returns the sizes of a batch's metrics for each label value of which only some groups fit.
-fn contested_sizes<'a>(groups: &[Group<'a>], batch: &Batch, label: &str) -> HashMap<&'a str, MetricSizes> {
+fn contested_sizes<'a>(
+    groups: &[Group<'a>],
+    batch: &Batch,
+    label: &str,
+    funding: Funding,
+) -> HashMap<&'a str, MetricSizes> {
     let mut demands: HashMap<&str, (&Account, u64)> = HashMap::new();
     for group in groups {
         demands.entry(group.value).or_insert((&group.account, 0)).1 += group.size;
     }
 
-    let contested =
-        demands.into_iter().filter(|(_, (account, demand))| (1..*demand).contains(&account.available()));
+    let contested = demands
+        .into_iter()
+        .filter(|(_, (account, demand))| (1..*demand).contains(&account.available(funding)));
     let mut sizes: HashMap<&str, MetricSizes> =
         contested.map(|(value, _)| (value, MetricSizes::default())).collect();
     if sizes.is_empty() {

@@ -236,7 +236,7 @@ async fn admitted_series_move_with_their_target() {
 #[tokio::test]
 async fn shared_budget_is_spent_only_from_the_grant_of_the_latest_round() {
     let harness = Harness::new("max_series = 4");
-    let limiter = Limiter::new("ns", true, &harness.setup).unwrap();
+    let limiter = Limiter::new("ns", Reach::Cluster, &harness.setup).unwrap();
     limiter.accounts.configure(&decode("max_series = 4", &harness.to).unwrap());
     let batch = scraped("a/x b/x c/x");
     let rejected = || limiter.admit(&batch, true, 0).map_or(0, |rejection| rejection.rows.len());
@@ -247,7 +247,7 @@ async fn shared_budget_is_spent_only_from_the_grant_of_the_latest_round() {
         limiter.accounts.apply(round, &grant, 0);
         assert_eq!(rejected(), expected);
     }
-    assert_eq!(limiter.accounts.get("new").available(), 2);
+    assert_eq!(limiter.accounts.get("new").available(own_series::Funding::Allowance), 2);
 }
 
 #[tokio::test]
@@ -353,7 +353,7 @@ async fn stored_series_apply_only_if_the_holder_of_their_backup_was_lost_too() {
     let directory = tempfile::tempdir().unwrap();
     let start = || {
         let services = Services::default().with(node.clone());
-        Harness::with_services(directory.path(), "max_series = 1", services)
+        Harness::with_services(directory.path(), "max_series = 1\nclustering {\nenabled = false\n}", services)
     };
     let restored_sources = || {
         let restarted = start();

@@ -99,7 +99,7 @@ impl Aggregator {
         };
         let admission = Admission::new(self.settings.max_groups, free_bytes);
 
-        let keeps_nan = !rule.outputs.iter().all(|output| output.is_counter());
+        let keeps_nan = !rule.has_only_counters();
         let input = Input {
             batch,
             slot,
@@ -110,6 +110,7 @@ impl Aggregator {
             new_observer,
             isolated: &self.isolated,
             keeps_nan,
+            pause: &self.pauses.last,
         };
 
         let matched_before = report.matched;
@@ -135,9 +136,10 @@ impl Aggregator {
             }
             Kind::Window(interval) => {
                 first.add(source, &input, interval, report);
-                if slot.is_assigned && !self.settings.is_clustered {
-                    report.count(Problem::NotClustered, report.matched - matched_before);
-                }
+
+                let is_divided = batch.slot.is_none_or(|slot| slot.is_assigned);
+                self.needs_peers |=
+                    report.matched > matched_before && (is_divided || !rule.keeps_label("instance"));
             }
             Kind::Downsample(interval) => {
                 if let Some(selected) = rule.select(batch, earlier) {

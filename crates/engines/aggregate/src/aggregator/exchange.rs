@@ -9,20 +9,21 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Aggregator;
 use super::configure::PROPAGATION_TIME;
 use super::merge::Delivery;
-use super::response::{PeerStatus, Progress, Response};
+use super::orphans::ORPHANS;
+use super::response::{Notice, PeerStatus, Progress, Response};
+use super::{Aggregator, node_hash};
 use crate::attendance::{self, PeerProcess, ProcessId};
 use crate::codec::{Reader, Version, Writer};
 use crate::directory::Directory;
 use crate::ending::Ending;
 use crate::rule::{Kind, Output};
 use crate::stats::Problem;
-use crate::{PARTITIONS, retention, window_end};
+use crate::{PARTITIONS, Timestamps, retention, window_end};
 
 /// No further frame is added to a request of this size.
-const REQUEST_BYTES: usize = 8 << 20;
+pub(super) const REQUEST_BYTES: usize = 8 << 20;
 /// The same for this node's own partitions, where more requests cost nothing.
 const LOCAL_REQUEST_BYTES: usize = 256 << 10;
 /// The rule hash of the greeting, whose mark is the hash of the sender's rules.
@@ -36,6 +37,7 @@ const POLL_INTERVAL: i64 = 750;
 /// What a peer has last reported.
 pub(super) struct Peer {
     pub(super) directory: Directory,
+    pub(super) timestamps: Timestamps,
     pub(super) responded_at: i64,
 }
 
@@ -126,16 +128,22 @@ impl Aggregator {
         self.states.iter().map(|state| directory.recipient(state.rule.id)).collect()
     }
 
+    /// Returns a request that has only the greeting.
+    pub(super) fn start_request(&self) -> Writer {
+        let mut out = Writer(vec![Version::V2 as u8]);
+        out.fixed(self.sender);
+
+        encode_announcement(GREETING, self.rules.directory.hash(), &mut out);
+        out
+    }
+
     fn encode_request(
         &self,
         directory: &Directory,
         max_bytes: usize,
         is_included: impl Fn(usize) -> bool,
     ) -> Vec<u8> {
-        let mut out = Writer(vec![Version::V2 as u8]);
-        out.fixed(self.sender);
-
-        encode_announcement(GREETING, self.rules.directory.hash(), &mut out);
+        let mut out = self.start_request();
         if let Some(ProcessId(process)) = self.departed_as {
             encode_announcement(DEPARTURE, process, &mut out);
         }
@@ -190,6 +198,8 @@ impl Aggregator {
 
             if delivery.rule == DEPARTURE {
                 self.attendance.dismiss(ProcessId(delivery.presumed_mark), now);
+            } else if delivery.rule == ORPHANS {
+                self.adopt_orphans(&delivery)?;
             } else {
                 merged.partitions.insert(delivery.partition);
                 self.merge_delivery(sender, &delivery, &free_bytes, now)?;
@@ -216,13 +226,26 @@ impl Aggregator {
         }
 
         let status = PeerStatus {
+            timestamps: self.settings.timestamps,
             directory: self.rules.directory.clone(),
             retired: Ending::retired_rules(&self.rules.endings(), self.now),
             lost_until: self.discarded_until,
             delivered: self.delivered,
             duplicates,
         };
-        Response { status, held: self.held.iter().map(|index| 1_u64 << index).sum(), progress }
+        let held = self.held.iter().map(|index| 1_u64 << index).sum();
+        let mut response = Response { status, held, progress };
+
+        for state in &self.states {
+            for (index, floor) in self.held.iter().filter_map(|index| Some((*index, state.floor_of(*index)?)))
+            {
+                response.add_notice(Notice::Floor, state.rule.id.hash, index, floor);
+            }
+        }
+        for (rule, index, written) in self.pauses.forfeits() {
+            response.add_notice(Notice::Forfeit, rule, index, written);
+        }
+        response
     }
 
     /// Applies a peer's response. `None` means that the request failed.
@@ -238,14 +261,25 @@ impl Aggregator {
 
         self.apply_status(name, &response.status);
 
-        let peer = Peer { directory: response.status.directory.clone(), responded_at: self.now };
+        let PeerStatus { directory, timestamps, .. } = &response.status;
+        let peer = Peer { directory: directory.clone(), timestamps: *timestamps, responded_at: self.now };
         let hashes = self.hashes_on(&peer.directory);
         self.peers.insert(name.to_owned(), peer);
 
-        for index in (0..PARTITIONS).filter(|index| response.held & (1_u64 << index) != 0) {
-            if !self.held.contains(&index) {
+        self.yield_to(&response, &hashes);
+        self.pauses.confirm(name);
+
+        let node = node_hash(name);
+        for index in 0..PARTITIONS {
+            if response.holds(index) && !self.held.contains(&index) {
                 self.routes.insert(index, name.to_owned());
-                self.acknowledge(index, &response, &hashes);
+                self.acknowledge(index, node, &response, &hashes);
+            }
+
+            for (state, hash) in self.states.iter_mut().zip(&hashes) {
+                if let Some(written) = response.notice(Notice::Forfeit, *hash, index) {
+                    state.outboxes[index].repeat_unwritten(node, written, &mut self.sequence);
+                }
             }
         }
     }
@@ -270,21 +304,30 @@ impl Aggregator {
     pub fn handle_absence(&mut self, name: &str) {
         self.handle_response(name, None);
 
-        let peer = Peer { directory: Directory::default(), responded_at: self.now };
+        self.pauses.confirm(name);
+
+        let timestamps = self.settings.timestamps;
+        let peer = Peer { directory: Directory::default(), timestamps, responded_at: self.now };
         self.peers.insert(name.to_owned(), peer);
     }
 
-    /// Records that a peer has neither the component nor targets, so that no window lacks its samples.
+    /// Records that a peer has no samples for the windows of this node, so that none lacks them.
     pub fn handle_idle_peer(&mut self, name: &str) {
         self.handle_response(name, None);
+        self.pauses.confirm(name);
         self.attendance.confirm(name, [self.now; PARTITIONS]);
     }
 
-    fn acknowledge(&mut self, index: usize, response: &Response, hashes: &[u64]) {
+    fn acknowledge(&mut self, index: usize, owner: u64, response: &Response, hashes: &[u64]) {
         for (state, hash) in self.states.iter_mut().zip(hashes) {
+            let Kind::Window(interval) = state.rule.kind else { continue };
             let outbox = &mut state.outboxes[index];
+
             match response.progress.get(&(*hash, index)) {
-                Some(progress) => outbox.acknowledge(progress.merged, progress.written),
+                Some(progress) => {
+                    outbox.follow_owner(owner, response.notice(Notice::Floor, *hash, index));
+                    outbox.acknowledge(progress.merged, progress.written, interval);
+                }
                 None if outbox.is_empty() => {}
                 None => {
                     outbox.is_blocked = true;
@@ -328,7 +371,7 @@ impl Aggregator {
             self.isolate(&response.status.duplicates);
 
             for index in self.held.clone() {
-                self.acknowledge(index, &response, &hashes);
+                self.acknowledge(index, self.node, &response, &hashes);
             }
             if !self.held.iter().any(|index| self.has_unmerged(*index)) {
                 return;

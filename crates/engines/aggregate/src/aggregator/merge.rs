@@ -7,8 +7,9 @@ use std::cell::Cell;
 
 use super::Aggregator;
 use crate::admission::Admission;
-use crate::codec::{Reader, Version};
+use crate::codec::{Reader, Version, Writer};
 use crate::member::SharedLists;
+use crate::outbox::{END_OF_FRAMES, FRAME_FOLLOWS};
 use crate::partition::{Entry, Merge, Partition, ReceivedFrame};
 use crate::rule::Rule;
 
@@ -17,10 +18,23 @@ pub(super) struct Delivery<'a> {
     pub(super) rule: u64,
     pub(super) partition: usize,
     pub(super) presumed_mark: u64,
-    frames: Vec<ReceivedFrame<'a>>,
+    pub(super) frames: Vec<ReceivedFrame<'a>>,
 }
 
 impl<'a> Delivery<'a> {
+    /// Encodes a delivery for a reserved rule hash, whose only frame has `entries` and nothing else.
+    pub(super) fn encode_attachment(rule: u64, entries: &[u8], out: &mut Writer) {
+        out.fixed(rule);
+        out.count(0); // the partition
+        out.varint(0); // the mark
+
+        out.flag(FRAME_FOLLOWS);
+        out.varint(0); // the sequence number
+        out.time(0);
+        [entries, &[], &[]].into_iter().for_each(|field| out.bytes(field));
+        out.flag(END_OF_FRAMES);
+    }
+
     pub(super) fn decode(input: &mut Reader<'a>, version: Version, lists: &mut SharedLists) -> Option<Self> {
         let mut delivery = Self {
             rule: input.fixed()?,

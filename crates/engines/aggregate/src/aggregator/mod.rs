@@ -4,8 +4,11 @@ mod configure;
 mod consume;
 mod exchange;
 mod gauges;
+mod joining;
 mod merge;
+mod orphans;
 mod ownership;
+mod pause;
 mod response;
 mod restart;
 mod state;
@@ -13,6 +16,7 @@ mod state;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::source_state::SourceId;
 use model::{Batch, Slot};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -27,10 +31,11 @@ use crate::replacement::Replacement;
 use crate::rule::{Kind, Rule};
 use crate::rules::{Rules, Scope};
 use crate::stats::{Problem, RuleReport};
-use crate::{MIN_RETENTION, PARTITIONS, Settings, window_end};
+use crate::{MIN_RETENTION, PARTITIONS, Settings, Timestamps, window_end};
 use configure::PROPAGATION_TIME;
 use exchange::Peer;
 use ownership::Rivals;
+use pause::Pauses;
 use restart::FirstScrapes;
 
 /// How often unused state is removed.
@@ -68,6 +73,11 @@ struct RuleState {
 }
 
 impl RuleState {
+    /// Returns the floor of a partition that this node holds, if senders withhold the frames up to it.
+    fn floor_of(&self, index: usize) -> Option<i64> {
+        self.partitions.get(&index).filter(|_| self.rule.has_only_counters()).map(Partition::floor)
+    }
+
     fn partition_groups(&self) -> usize {
         self.partitions.values().map(|partition| partition.output.count()).sum()
     }
@@ -98,6 +108,11 @@ pub struct Aggregator {
     first_scrapes: Option<FirstScrapes>,
     /// Whether any batch has arrived. Until then, an exclusion discards nothing.
     has_input: bool,
+    /// See [`Aggregator::needs_peers`].
+    needs_peers: bool,
+    pauses: Pauses,
+    /// The sources whose leases a pause has ended.
+    orphans: BTreeSet<SourceId>,
     participation: Participation,
     rivals: Rivals,
     replacement: Replacement,
@@ -163,6 +178,9 @@ impl Aggregator {
             announced_rules: BTreeMap::new(),
             first_scrapes: None,
             has_input: false,
+            needs_peers: false,
+            pauses: Pauses::default(),
+            orphans: BTreeSet::new(),
             participation: Participation::Active,
             rivals: Rivals::default(),
             replacement: Replacement::new(now),
@@ -212,7 +230,7 @@ impl Aggregator {
 
     /// Sets the name of this node, which distinguishes its samples from those of other nodes.
     pub fn set_node_name(&mut self, name: &str) {
-        self.node = xxh3_64(name.as_bytes());
+        self.node = node_hash(name);
     }
 
     /// Sets the memory up to which groups are added.
@@ -265,6 +283,7 @@ impl Aggregator {
         self.now = now;
         self.follow_peers(now);
         self.await_pushed_baselines(now);
+        self.recover_from_pause(now);
 
         self.seal(now);
         self.exchange_locally(now);
@@ -337,17 +356,28 @@ impl Aggregator {
 
     /// Returns the output of a partition's windows that are due. The caller must hold the partition's lease.
     pub fn write(&mut self, index: usize, now: i64) -> Vec<Batch> {
-        if self.awaits_peer_rules(now) {
+        if self.awaits_peer_rules(now) || self.pauses.is_suspended(index) {
             return Vec::new();
         }
 
-        let complete = self.attendance.complete_period(index, self.settings.delay);
+        let complete = if self.settings.is_clustered {
+            self.attendance.complete_period(index, self.settings.delay)
+        } else {
+            self.discarded_until..i64::MAX
+        };
+        let has_window_end_peer = self.peers.values().any(|peer| peer.timestamps == Timestamps::WindowEnd);
         let scrape_interval = self.scrape_interval();
         let mut outputs = Vec::new();
 
         for state in &mut self.states {
             if let Some(partition) = state.partitions.get_mut(&index) {
-                let emit = Emit { rule: &state.rule, source: self.keys[index], settings: self.settings };
+                // That peer may be the next owner, and could not continue from later timestamps.
+                let mut settings = self.settings;
+                if has_window_end_peer && partition.has_window_end_timestamps(settings.delay) {
+                    settings.timestamps = Timestamps::WindowEnd;
+                }
+
+                let emit = Emit { rule: &state.rule, source: self.keys[index], settings };
                 let batches = partition.write(&emit, &complete, scrape_interval, now, &mut state.report);
                 state.report.written += count_samples(&batches);
                 outputs.extend(batches);
@@ -414,6 +444,10 @@ impl Aggregator {
         });
         reports
     }
+}
+
+fn node_hash(name: &str) -> u64 {
+    xxh3_64(name.as_bytes())
 }
 
 fn count_samples(batches: &[Batch]) -> u64 {

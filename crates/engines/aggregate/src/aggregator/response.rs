@@ -1,17 +1,28 @@
 //! The response to a request with partials.
 //!
 //! It has the byte of version 2, a [`PeerStatus`], a bit set of the partitions that the node holds and then,
-//! for each of them and each rule, the sender's mark and the last written window.
+//! for each of them and each rule, the sender's mark and the last written window. Further entries of that form
+//! have a [`Notice`] in the rule's hash, so a node that does not know them takes them for those of other rules.
 
 use std::collections::BTreeMap;
 
-use crate::PARTITIONS;
 use crate::attendance::DeliveryTimes;
 use crate::codec::{Reader, Version, Writer};
 use crate::directory::Directory;
+use crate::{PARTITIONS, Timestamps};
+
+/// What the window of a further entry is. The value is combined with the rule's hash by XOR.
+#[derive(Clone, Copy)]
+pub(super) enum Notice {
+    /// The last one whose frames a held partition discards.
+    Floor = 1,
+    /// The last one that a forfeited partition has written.
+    Forfeit = 2,
+}
 
 /// What a node reports about itself.
 pub(super) struct PeerStatus {
+    pub(super) timestamps: Timestamps,
     pub(super) directory: Directory,
     /// Its previous rules, as far as results may still include their series.
     pub(super) retired: Directory,
@@ -25,7 +36,7 @@ pub(super) struct PeerStatus {
 impl PeerStatus {
     /// Includes the rules unless their hash is `recipients_rules`.
     fn encode(&self, recipients_rules: u64, out: &mut Writer) {
-        out.0.push(0); // unused
+        out.flag(self.timestamps == Timestamps::Output);
 
         let hash = self.directory.hash();
         out.fixed(hash);
@@ -43,7 +54,7 @@ impl PeerStatus {
     }
 
     fn decode(input: &mut Reader<'_>, own: &Directory) -> Option<Self> {
-        input.byte()?; // unused
+        let timestamps = if input.flag()? { Timestamps::Output } else { Timestamps::WindowEnd };
 
         let hash = input.fixed()?;
         let directory = if input.flag()? {
@@ -60,7 +71,7 @@ impl PeerStatus {
         }
 
         let duplicates = (0..input.count()?).map(|_| input.fixed()).collect::<Option<_>>()?;
-        Some(Self { directory, retired, lost_until, delivered, duplicates })
+        Some(Self { timestamps, directory, retired, lost_until, delivered, duplicates })
     }
 }
 
@@ -82,6 +93,19 @@ pub(super) struct Response {
 }
 
 impl Response {
+    pub(super) fn holds(&self, index: usize) -> bool {
+        self.held & (1 << index) != 0
+    }
+
+    pub(super) fn add_notice(&mut self, notice: Notice, rule: u64, index: usize, window: i64) {
+        self.progress.insert((rule ^ notice as u64, index), Progress { merged: 0, written: window });
+    }
+
+    /// Returns the window of a notice.
+    pub(super) fn notice(&self, notice: Notice, rule: u64, index: usize) -> Option<i64> {
+        self.progress.get(&(rule ^ notice as u64, index)).map(|progress| progress.written)
+    }
+
     pub(super) fn encode(&self, recipients_rules: u64) -> Vec<u8> {
         let mut out = Writer(vec![Version::V2 as u8]);
         self.status.encode(recipients_rules, &mut out);

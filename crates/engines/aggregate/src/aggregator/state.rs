@@ -51,7 +51,7 @@ impl Aggregator {
     }
 
     /// Returns the part of a state that each rule continues. `decode` also gets a rule with the same output.
-    fn split_by_rule<T: Divisible>(
+    pub(super) fn split_by_rule<T: Divisible>(
         &self,
         state: Option<&[u8]>,
         decode: impl Fn(&[u8], &Rule) -> Option<T>,
@@ -106,15 +106,22 @@ impl Aggregator {
     }
 
     /// Replaces the state of a source. With missing or malformed state, its targets start from zero. A target
-    /// of another component with the same key is not affected.
+    /// of another component with the same key is not affected, nor is one whose lease a pause has ended.
     pub fn import_source(&mut self, source: SourceId, state: Option<&[u8]>) {
+        let parts = self.split_by_rule(state, |bytes, _| decode_targets(bytes));
+
+        // A peer that has not scraped an orphan returns no state, or one that it has kept from an earlier time.
+        let is_outdated = parts.iter().flatten().flatten().all(|target| target.seen < self.pauses.last.start);
+        if (state.is_none() || is_outdated && self.orphans.contains(&source)) && self.keep_orphan(source) {
+            return;
+        }
+
         self.replacement.remove(source);
         if let Some(state) = state {
             let coverage = Self::attachment(state).unwrap_or(&self.rules.coverage.encoded);
             self.replacement.inherit(source, coverage, self.now);
         }
 
-        let parts = self.split_by_rule(state, |bytes, _| decode_targets(bytes));
         for (targets, state) in parts.into_iter().zip(&mut self.states) {
             state.first.import(source, targets);
         }
@@ -123,6 +130,7 @@ impl Aggregator {
     /// Starts to hold a partition, with the result of [`Aggregator::release`] on the previous owner. Without
     /// valid state, its totals start from zero.
     pub fn acquire(&mut self, index: usize, state: Option<&[u8]>, now: i64) {
+        self.forfeit_if_suspended(index);
         self.held.insert(index);
         self.routes.remove(&index);
 
@@ -146,6 +154,9 @@ impl Aggregator {
                 settings: self.settings,
             }));
             state.partitions.insert(index, partition);
+
+            let floor = state.floor_of(index);
+            state.outboxes[index].follow_owner(self.node, floor);
         }
     }
 
@@ -160,6 +171,7 @@ impl Aggregator {
 
     /// Stops holding a partition, and returns its state in at most `max_bytes`.
     pub fn release(&mut self, index: usize, max_bytes: usize) -> Option<Vec<u8>> {
+        self.forfeit_if_suspended(index);
         self.held.remove(&index);
 
         let lost_until = self.attendance.lost_until();
@@ -173,7 +185,10 @@ impl Aggregator {
     /// Stops holding a partition and discards its state. Returns staleness markers for its series, which must
     /// be forwarded only if no other node continues them.
     pub fn discard(&mut self, index: usize) -> Vec<Batch> {
-        self.held.remove(&index);
+        if self.held.remove(&index) {
+            self.pauses.forget(index);
+        }
+
         let mut markers = Vec::new();
         for state in &mut self.states {
             if let Some(mut partition) = state.partitions.remove(&index) {
@@ -262,7 +277,7 @@ impl Aggregator {
     }
 
     /// Combines the states that `take` returns for each rule, and omits those that do not fit.
-    fn encode_by_rule(
+    pub(super) fn encode_by_rule(
         &mut self,
         max_bytes: usize,
         mut take: impl FnMut(&mut RuleState) -> Option<Vec<u8>>,

@@ -5,6 +5,7 @@
 
 mod outdated;
 mod suspended;
+mod takeover;
 mod transfer;
 mod updates;
 
@@ -30,6 +31,7 @@ use crate::{retention, window_end};
 use outdated::Tally;
 pub use suspended::KeySharing;
 pub(crate) use suspended::SuspendedTargets;
+use takeover::Takeover;
 pub(crate) use updates::Freshness;
 use updates::Updates;
 
@@ -60,7 +62,7 @@ pub(crate) struct Lane {
 pub(crate) struct Target {
     pub(crate) id: u64,
     /// The start of the latest slot.
-    seen: i64,
+    pub(crate) seen: i64,
     interval: i64,
     /// The timestamp of the last scrape.
     last_scrape: i64,
@@ -80,6 +82,7 @@ pub(crate) struct Target {
     /// The baselines of native histograms, with the time of their last sample.
     histograms: HashMap<u64, (HistogramSum, i64)>,
     updates: Updates,
+    takeover: Takeover,
 }
 
 impl Target {
@@ -123,6 +126,7 @@ impl Target {
         self.interval = input.slot.interval;
         self.has_timestamps |= batch.timestamps.is_some();
 
+        let is_first = !input.is_report() && self.lanes[0].slot == 0 && self.detached.is_empty();
         let observer = *self.observer.get_or_insert(input.new_observer);
         self.update_plans(input, table, report);
 
@@ -204,6 +208,10 @@ impl Target {
 
             count_samples(plan, report);
             offset += chunk.len();
+        }
+
+        if is_first && input.slot.is_assigned && input.rule.kind != Kind::Scrape {
+            self.record_takeover();
         }
     }
 
@@ -362,6 +370,7 @@ impl Target {
         self.detached.shrink_to_fit();
         self.histograms.retain(|_, (_, time)| *time >= oldest);
         self.updates.expire(oldest);
+        self.takeover.expire(now - self.interval);
 
         let cutoff = now - retention(self.interval);
         self.lanes.iter_mut().for_each(|lane| lane.output.expire(cutoff));

@@ -179,6 +179,7 @@ impl Divisible for Target {
             detached: self.detached.clone(),
             histograms: self.histograms.clone(),
             updates: self.updates.clone(),
+            takeover: self.takeover.clone(),
             ..*self
         }
     }

@@ -7,6 +7,7 @@ mod gaps;
 mod older_baselines;
 mod outdated_baselines;
 mod partial_windows;
+mod pauses;
 mod periods;
 mod restarts;
 mod rollouts;

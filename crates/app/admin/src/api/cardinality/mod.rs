@@ -144,7 +144,7 @@ pub(crate) async fn cluster_wide(
         return Err(Error::Invalid(format!("limit must be between 1 and {MAX_ROWS}")));
     }
     let report_of = |count: Count, selection: &Selection| {
-        let context = Context { limit, nodes: count.nodes, is_clustered: api.cluster.is_some() };
+        let context = Context { limit, nodes: count.nodes };
         (Report::new(count.summary, selection, &context), count.warnings)
     };
 

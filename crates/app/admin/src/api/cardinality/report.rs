@@ -73,7 +73,6 @@ pub(super) struct Context {
     pub limit: usize,
     /// The number of nodes that responded, including this one.
     pub nodes: usize,
-    pub is_clustered: bool,
 }
 
 impl Report {
@@ -111,7 +110,7 @@ impl Report {
                 remaining_series,
                 estimated: !summary.remaining.is_exact(),
                 without: without.iter().map(|label| (*label).to_owned()).collect(),
-                rule: rules::aggregate_rule(selection, &summary, context.is_clustered),
+                rule: rules::aggregate_rule(selection, &summary),
             }
         });
         // A rule excludes quantiles, so the rule for a summary's quantiles would match no series.

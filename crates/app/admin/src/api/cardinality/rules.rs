@@ -52,7 +52,7 @@ pub(super) fn drop_rule(selection: &Selection) -> String {
 }
 
 /// Returns a `prometheus.aggregate` component that aggregates the selected series.
-pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_clustered: bool) -> String {
+pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary) -> String {
     let mut matchers: Vec<String> = fixed_labels(selection)
         .iter()
         .map(|(name, value)| format!("{}={}", promql_name(name), promql_string(value)))
@@ -79,7 +79,6 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
     let minutes = summary.interval_ms.div_ceil(60_000).max(1);
     let without = list(&selection.removed_labels());
     let mut text = format!("{RENAME_HINT}prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
-    text.push_str("\ttimestamps = \"output\"\n");
 
     // A scrape that ends after its window was written adds nothing but its increases.
     let timeout = Duration::from_secs(summary.timeout_ms.div_ceil(1000));
@@ -95,9 +94,6 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary, is_cluste
             "\n\trule {{\n\t\tmatch    = {selector}\n\t\twithout  = {without}\n\
              \t\tinterval = \"{minutes}m\"\n\t\toutputs  = [\"{output}\"]\n\t}}\n"
         ));
-    }
-    if is_clustered {
-        text.push_str("\n\tclustering {\n\t\tenabled = true\n\t}\n");
     }
     text + "}\n"
 }
@@ -152,9 +148,8 @@ mod tests {
 
     #[test]
     fn delay_covers_a_long_scrape_timeout() {
-        let rule = |timeout_ms| {
-            aggregate_rule(&Selection::default(), &Summary { timeout_ms, ..<_>::default() }, false)
-        };
+        let rule =
+            |timeout_ms| aggregate_rule(&Selection::default(), &Summary { timeout_ms, ..<_>::default() });
 
         assert!(!rule(10_000).contains("delay"));
         assert!(rule(30_000).contains("\tdelay      = \"35s\"\n"));

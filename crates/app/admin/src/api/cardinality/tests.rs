@@ -48,7 +48,7 @@ fn report_of(nodes: &[Vec<PoolTargets>], selection: &Selection) -> Report {
         let json = serde_json::to_vec(&scan::scan(pools, selection, &BUDGET).unwrap()).unwrap();
         merged.merge(serde_json::from_slice(&json).unwrap());
     }
-    Report::new(merged, selection, &Context { limit: 10, nodes: nodes.len(), is_clustered: true })
+    Report::new(merged, selection, &Context { limit: 10, nodes: nodes.len() })
 }
 
 /// Two nodes, each with one target and the second replica of the other's.
@@ -111,17 +111,12 @@ fn metric_gets_savings_and_rules() {
     assert_eq!((dropped.saved_series, aggregated.saved_series, aggregated.remaining_series), (12, 6, 6));
     let expected = r#"prometheus.aggregate "default" {
 	forward_to = [prometheus.remote_write.default.receiver]
-	timestamps = "output"
 
 	rule {
 		match    = `{__name__="requests_total"}`
 		without  = ["instance", "pod"]
 		interval = "1m"
 		outputs  = ["total"]
-	}
-
-	clustering {
-		enabled = true
 	}
 }
 "#;
