@@ -5,6 +5,8 @@
 mod aggregation;
 mod case;
 #[cfg(unix)]
+mod combining;
+#[cfg(unix)]
 mod comparison;
 mod forwarding;
 mod guarantees;

@@ -4,8 +4,11 @@ mod config;
 mod discovery;
 #[cfg(unix)]
 pub mod lockstep;
+#[cfg(unix)]
+pub mod pausable;
 mod peers;
 mod process;
+pub mod pushes;
 mod receiver;
 mod storage;
 pub mod stored;

@@ -1,6 +1,6 @@
 //! Targets whose counters grow by 1 per second, the guide's rule for them, and a database for its totals.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use http::{Response, header};
 use loadtest::receiver::wire::{self, RequestCounts};
@@ -34,7 +34,6 @@ prometheus.scrape "pods" {{
 
 prometheus.aggregate "default" {{
 	forward_to = [prometheus.remote_write.out.receiver]
-	timestamps = "output"
 
 	rule {{
 		match             = `{{__name__=~".+_total"}}`
@@ -43,8 +42,6 @@ prometheus.aggregate "default" {{
 		outputs           = ["total"]
 		keep_metric_names = true
 	}}
-
-	clustering {{ enabled = true }}
 }}
 
 prometheus.remote_write "out" {{
@@ -86,13 +83,27 @@ struct StoredSample {
 
 /// The samples of each total. As in Prometheus, one that is out of order is not stored.
 #[derive(Debug, Default)]
-pub struct Totals(Mutex<BTreeMap<String, Vec<StoredSample>>>);
+pub struct Totals {
+    samples: Mutex<BTreeMap<String, Vec<StoredSample>>>,
+    /// The metric of each sample that was not stored.
+    rejected: Mutex<Vec<String>>,
+    /// The labels of all series that have had a sample, except those that describe scrapes.
+    series: Mutex<BTreeSet<String>>,
+}
 
 impl Totals {
+    pub fn rejected(&self, metric: &str) -> usize {
+        self.rejected.lock().iter().filter(|name| *name == metric).count()
+    }
+
+    pub fn series_count(&self) -> usize {
+        self.series.lock().len()
+    }
+
     /// Evaluates `rate()` as Prometheus does, with the samples that had arrived by `time`.
     pub fn rate(&self, metric: &str, range_ms: i64, time: i64) -> f64 {
         let start = time - range_ms;
-        let mut samples = self.0.lock()[metric].clone();
+        let mut samples = self.samples.lock()[metric].clone();
         samples.retain(|sample| sample.timestamp > start && sample.arrival <= time && !sample.value.is_nan());
         let [first, .., last] = samples[..] else { return 0.0 };
 
@@ -111,11 +122,17 @@ impl Totals {
 
 impl WriteHandler for Totals {
     fn accept(&self, request: &[u8], arrival: i64) -> Result<RequestCounts, WriteRejection> {
-        let mut totals = self.0.lock();
+        let mut totals = self.samples.lock();
 
         for series in wire::series(request).map(Result::unwrap) {
             let (_, name) = series.labels().map(Result::unwrap).find(|label| label.0 == "__name__").unwrap();
             let stored = totals.entry(name.to_owned()).or_default();
+
+            if name.ends_with("_total") {
+                self.series
+                    .lock()
+                    .insert(format!("{:?}", Vec::from_iter(series.labels().map(Result::unwrap))));
+            }
 
             for sample in series.samples().map(Result::unwrap) {
                 if stored.last().is_none_or(|last| last.timestamp < sample.ts_ms) {
@@ -124,6 +141,8 @@ impl WriteHandler for Totals {
                         value: f64::from_bits(sample.bits),
                         arrival,
                     });
+                } else {
+                    self.rejected.lock().push(name.to_owned());
                 }
             }
         }
