@@ -26,8 +26,8 @@ fn behavior(replicas: Replicas) -> String {
             "The nodes share the work, unless their inputs, labels or destinations differ."
         }
         Replicas::Combined => {
-            "The component covers the series of all nodes if `clustering` is enabled, and otherwise only those \
-             of its own node."
+            "The component covers the shared targets and the pushed series of all nodes that write to the same \
+             destination."
         }
         Replicas::Brokered => {
             "The broker divides the messages among the nodes that have the same consumer group or subscription."

@@ -10,7 +10,7 @@ pub enum Replicas {
     Exports(Input),
     /// Each node reads the whole input, unless the `clustering` block divides it.
     Clustered(Input),
-    /// Each node covers the data that reaches it. With the `clustering` block, the result covers all nodes.
+    /// The result covers the data of all nodes that share the work, unless the `clustering` block disables that.
     Combined,
     /// A message broker divides the input among the nodes, as Kafka does in a consumer group.
     Brokered,
