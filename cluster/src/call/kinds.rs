@@ -42,6 +42,7 @@ pub(super) const KINDS: &[&str] = &[
     "queue.probe",
     "queue.settings",
     "queue.stream",
+    "remote_write.forward",
     "remote_write.labels",
     "remote_write.ordering",
     "scale",

@@ -24,16 +24,31 @@ pub(crate) enum QueueRole {
     Isolation,
 }
 
+/// Identifies a tenant on all nodes: the XXH3 hash of [`Payload::partition`].
+pub type TenantHash = u64;
+
+/// Returns the tenant of a payload.
+pub(crate) fn tenant_hash(payload: &impl Payload) -> TenantHash {
+    xxh3_64(payload.partition().as_bytes())
+}
+
 /// Identifies a partition. Tenants with the same hash share a partition, but never a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum PartitionKey {
-    Tenant(u64),
+    Tenant(TenantHash),
     Isolation,
 }
 
 impl PartitionKey {
     pub fn for_payload(payload: &impl Payload) -> Self {
-        Self::Tenant(xxh3_64(payload.partition().as_bytes()))
+        Self::Tenant(tenant_hash(payload))
+    }
+
+    pub const fn tenant(self) -> Option<TenantHash> {
+        match self {
+            Self::Tenant(hash) => Some(hash),
+            Self::Isolation => None,
+        }
     }
 
     /// Returns false for the partition of the data that has no tenant.

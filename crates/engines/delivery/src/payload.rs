@@ -49,6 +49,12 @@ pub trait Payload: Clone + Send + Sync + 'static {
         true
     }
 
+    /// Whether any node may queue the source's next payload at any time. Each payload then waits for a round
+    /// that began after its arrival, and [`Payload::time`] must be the time of that arrival.
+    fn is_pushed(_source: u64) -> bool {
+        false
+    }
+
     /// Payloads with different keys never share a request, and the failures of one key do not delay the
     /// others. The key may contain secrets. It is empty for data without a tenant of its own.
     fn partition(&self) -> &str {

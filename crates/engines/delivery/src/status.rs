@@ -67,6 +67,8 @@ pub struct Status {
     pub disk_samples: u64,
     /// The part of the samples in memory and on disk that is in the isolation queue.
     pub isolated_samples: u64,
+    /// The undelivered rows in all partitions, which other fields count too.
+    pub partitioned_samples: u64,
     /// Bytes on disk.
     pub disk_bytes: u64,
 }

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Weak};
 
-use delivery::MalformedRecord;
+use delivery::{MalformedRecord, Payload as _};
 use hashbrown::HashMap;
 use model::{Batch, Chunk, Labels, LabelsBuilder, Layout, LayoutBuilder};
 use parking_lot::Mutex;
@@ -58,8 +58,10 @@ impl Adapter<QueuedBatch> for BacklogAdapter {
         self.chunks.lock().forget_unused();
 
         for queued in batches {
-            // The recipient assigns its own.
-            queued.1.arrival_time = None;
+            // The recipient assigns its own, unless it determines the order.
+            if !QueuedBatch::is_pushed(queued.0.source) {
+                queued.1.arrival_time = None;
+            }
 
             match (queued.1.labeling, recipient) {
                 (Labeling::Pending, Some(_)) if recipient != self.settings() => self.finish_labeling(queued),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use delivery::{OrderRequirement, Payload};
 use memory::Budget;
-use model::{Batch, Details, Layout};
+use model::{Batch, Details, Layout, Slot};
 
 use crate::codec::ColumnCodec;
 use crate::encode::Tally;
@@ -24,6 +24,25 @@ const MIN_DISCOUNT: usize = 4;
 /// The first of the 256 sources of pushed samples. The time of a pushed batch is that of its first sample
 /// only, so these batches keep their order of arrival.
 pub const FIRST_PUSH_SOURCE: u64 = 0x7265_6365_6976_6500;
+/// The first of the 256 sources of pushed samples that the nodes of a cluster keep in order together. They
+/// are ordered by their arrival in a queue. Release 1.3.0 produces none of them.
+const FIRST_SHARED_SOURCE: u64 = 0x6f72_6465_7265_6400;
+/// How many sources from [`FIRST_PUSH_SOURCE`] are in use. As many shared sources continue them.
+pub const RECEIVED_SOURCES: u64 = 64;
+
+/// Returns the source under which a cluster orders the pushed batches of `source`. All releases must agree.
+#[must_use]
+pub const fn shared_push_source(source: u64) -> u64 {
+    match source & !0xff {
+        FIRST_PUSH_SOURCE | FIRST_SHARED_SOURCE => FIRST_SHARED_SOURCE | (source & 0xff),
+        _ => FIRST_SHARED_SOURCE + RECEIVED_SOURCES + source % (256 - RECEIVED_SOURCES),
+    }
+}
+
+/// Returns the [`Payload::time`] of a batch with this source and timestamp.
+pub(crate) fn ordering_time(source: u64, timestamp: i64, envelope: &Envelope) -> i64 {
+    envelope.arrival_time.filter(|_| QueuedBatch::is_pushed(source)).unwrap_or(timestamp)
+}
 
 /// A queued batch.
 #[derive(Clone, Debug)]
@@ -34,7 +53,8 @@ pub struct QueuedBatch(pub Batch, pub(crate) Envelope);
 pub(crate) struct Envelope {
     /// The tenant, if the endpoint routes by tenant. It is a valid header value.
     pub tenant: Option<Arc<str>>,
-    /// In milliseconds since the epoch. Set only for batches that arrive late; see `retention`.
+    /// In milliseconds since the epoch. Set only for batches that arrive late (see `retention`), and for those
+    /// of a [`shared_push_source`].
     pub arrival_time: Option<i64>,
     pub labeling: Labeling,
 }
@@ -55,6 +75,20 @@ impl From<Batch> for QueuedBatch {
 }
 
 impl QueuedBatch {
+    /// Wraps a batch of a [`shared_push_source`] that is on its way to a queue. It is ordered as if it arrived
+    /// there at `time` at the latest.
+    #[must_use]
+    pub fn arriving_by(batch: Batch, time: i64) -> Self {
+        Self(batch, Envelope { arrival_time: Some(time), ..Envelope::default() })
+    }
+
+    /// Returns such a batch for the input of an endpoint. The start of its slot carries that time.
+    #[must_use]
+    pub fn into_arrival(self) -> Batch {
+        let slot = self.1.arrival_time.map(|start| Slot { start, ..Slot::default() });
+        Batch { source: shared_push_source(self.0.source), slot, ..self.0 }
+    }
+
     /// Returns the samples in `rows`. A fan-out calls this for every request of a large scrape, so it does
     /// not visit the other rows, and whole chunks keep their identity and thus their templates.
     pub(crate) fn slice(&self, rows: Range<usize>) -> Self {
@@ -138,7 +172,11 @@ impl Payload for QueuedBatch {
     /// Two jobs that scrape a target through different URLs have different sources, but the same series.
     fn affinity(&self) -> u64 {
         let source = self.0.source;
-        if Self::can_move(source) { hash_target_labels(&self.0.layout).unwrap_or(source) } else { source }
+        if Self::can_move(source) {
+            hash_target_labels(&self.0.layout).unwrap_or(source)
+        } else {
+            FIRST_PUSH_SOURCE | (source & 0xff)
+        }
     }
 
     /// Exemplars without samples must follow the batch that creates their series.
@@ -173,12 +211,18 @@ impl Payload for QueuedBatch {
     }
 
     fn can_move(source: u64) -> bool {
-        source & !0xff != FIRST_PUSH_SOURCE
+        let is_received = (FIRST_SHARED_SOURCE..FIRST_SHARED_SOURCE + RECEIVED_SOURCES).contains(&source);
+        source & !0xff != FIRST_PUSH_SOURCE && !is_received
+    }
+
+    fn is_pushed(source: u64) -> bool {
+        source & !0xff == FIRST_SHARED_SOURCE
     }
 
     /// Rows with one timestamp are different series. A pushed batch may repeat a series.
     fn order(&self) -> OrderRequirement {
-        if self.0.timestamps.is_none() { OrderRequirement::ByPayload } else { OrderRequirement::ByRow }
+        let has_one_time = self.0.timestamps.is_none() && !Self::is_pushed(self.0.source);
+        if has_one_time { OrderRequirement::ByPayload } else { OrderRequirement::ByRow }
     }
 
     fn rows(&self) -> usize {
@@ -186,7 +230,7 @@ impl Payload for QueuedBatch {
     }
 
     fn time(&self) -> i64 {
-        self.0.timestamp
+        ordering_time(self.0.source, self.0.timestamp, &self.1)
     }
 
     /// Counts the columns, the details, and the series that only this batch references, as with pushed data.
@@ -274,6 +318,18 @@ mod tests {
         assert_eq!(scrape(2, &[("up", "x")]).affinity(), affinity);
         assert_ne!(scrape(1, &[("up", "y")]).affinity(), affinity);
         assert_eq!(scrape(3, &[("a", "x"), ("a", "y")]).affinity(), 3, "federation has no common instance");
+    }
+
+    #[test]
+    fn shared_sources_are_stable_and_keep_the_lane_of_an_older_backlog() {
+        let shared = [FIRST_PUSH_SOURCE + 63, 0, u64::MAX].map(shared_push_source);
+        assert_eq!(shared, [0x6f72_6465_7265_643f, 0x6f72_6465_7265_6440, 0x6f72_6465_7265_647f]);
+        assert_eq!(shared.map(shared_push_source), shared);
+
+        for source in [FIRST_PUSH_SOURCE + 5, 7] {
+            let [old, new] = [source, shared_push_source(source)].map(|source| scrape(source, &[("a", "x")]));
+            assert_eq!(old.affinity(), new.affinity());
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use delivery::{DrainResult, Endpoint, OpenedDelivery, StartError, Status};
+use delivery::{DrainResult, Endpoint, OpenedDelivery, Payload as _, StartError, Status};
 use model::flow::{Consume, QueueControl as _, Samples, Visitor};
 use model::{Batch, Labels};
 use parking_lot::Mutex;
@@ -100,6 +100,7 @@ impl Delivery {
             families: config.metadata.is_some().then(|| families.clone()),
             router: router.clone(),
             retention: config.retention,
+            last_push: Mutex::default(),
             content: config.content,
             metrics: metrics.clone(),
         });
@@ -228,6 +229,8 @@ pub(crate) struct EndpointInput {
     pub families: Option<Arc<FamilyTracker>>,
     router: Option<Arc<Router>>,
     retention: Option<Retention>,
+    /// The arrival time of the latest batch of a shared push source.
+    last_push: Mutex<i64>,
     content: Content,
     reporter: Arc<Reporter>,
     pub metrics: EndpointMetrics,
@@ -237,7 +240,7 @@ impl EndpointInput {
     /// Sets the arrival time of a batch, and records its metadata unless it belongs to a tenant.
     pub fn record_arrival(&self, queued: &mut QueuedBatch) {
         let QueuedBatch(batch, envelope) = queued;
-        if let Some(retention) = self.retention {
+        if let Some(retention) = self.retention.filter(|_| !QueuedBatch::is_pushed(batch.source)) {
             envelope.arrival_time = retention.arrival_time(batch, now_millis());
         }
         if let Some(families) = &self.families
@@ -260,7 +263,7 @@ impl EndpointInput {
         }
 
         self.record_arrival(&mut queued);
-        if self.endpoint.enqueue(queued) {
+        if self.enqueue_in_order(queued) {
             self.metrics.count(self.content.filter(tally), |kind| &kind.received);
             EndpointMetrics::set_max_timestamp(&self.metrics.highest, latest);
             EndpointMetrics::set_max_timestamp(&self.metrics.highest_in, latest);
@@ -271,14 +274,29 @@ impl EndpointInput {
         tally
     }
 
+    /// Gives a pushed batch an arrival time and enqueues any batch. Those times follow the order of the queue,
+    /// except for batches that were [delayed on their way](QueuedBatch::arriving_by).
+    fn enqueue_in_order(&self, mut queued: QueuedBatch) -> bool {
+        if !QueuedBatch::is_pushed(queued.0.source) {
+            return self.endpoint.enqueue(queued);
+        }
+
+        let mut last_push = self.last_push.lock();
+        *last_push = now_millis().max(*last_push);
+        queued.1.arrival_time = Some(queued.0.slot.map_or(*last_push, |slot| slot.start.min(*last_push)));
+        self.endpoint.enqueue(queued)
+    }
+
     /// Enqueues one batch per tenant, and counts the series that write relabeling drops.
     fn enqueue_by_tenant(&self, router: &Router, batch: Batch) {
         let mut dropped = Tally::from_batch(&batch);
+        let slot = batch.slot;
         let routed = router.route(batch, self.families.is_some());
         if routed.fallbacks > 0 {
             self.reporter.report_tenant_fallbacks(routed.fallbacks);
         }
-        for queued in routed.batches {
+        for mut queued in routed.batches {
+            queued.0.slot = slot;
             dropped -= self.enqueue(queued);
         }
         let dropped = self.content.filter(dropped);

@@ -25,14 +25,14 @@ mod send;
 mod sender;
 mod tenants;
 
-pub use batch::{FIRST_PUSH_SOURCE, QueuedBatch};
+pub use batch::{FIRST_PUSH_SOURCE, QueuedBatch, RECEIVED_SOURCES, shared_push_source};
 pub use config::{Config, ConfigError, MetadataConfig};
 pub use delivery::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use delivery::{
     BufferConfig, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, DrainResult, FINAL_RESPONSE_TIMEOUT,
     Failure, MIN_DISK_BYTES, QueueConfig, RateLimit, SendOrder, StartError, Status, VOLUME_PERCENT,
 };
-pub use delivery::{DeadLetters, MalformedRecord};
+pub use delivery::{DeadLetters, EnqueueError, MalformedRecord, Payload, TenantBound, TenantHash};
 pub use encode::{Content, Message, Tally};
 pub use endpoint::{Delivery, EndpointQueue, MetricsGuard};
 pub use metrics::Metrics;
@@ -45,7 +45,7 @@ pub use send::{
     WrittenCounts, written,
 };
 pub use tenants::{MAX_TENANT_BYTES, TenantConfig, is_valid_tenant};
-pub use transfer::{Adapter, SettingsHash};
+pub use transfer::{Adapter, FrameWriter, Receiver, Reply, Router, SettingsHash};
 
 /// Fuzzing entry point for transferred frames and the records of the disk queue.
 #[doc(hidden)]

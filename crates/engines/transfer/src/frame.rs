@@ -47,6 +47,37 @@ impl FrameId {
     }
 }
 
+/// Encodes one stream of frames for a [`Receiver`](crate::Receiver). It must be dropped after a frame that was
+/// not accepted.
+pub struct FrameWriter<P: Payload> {
+    next: FrameId,
+    codec: P::Codec,
+    bytes: usize,
+}
+
+impl<P: Payload> Default for FrameWriter<P> {
+    fn default() -> Self {
+        Self { next: FrameId::first(), codec: P::Codec::for_peer(), bytes: 0 }
+    }
+}
+
+impl<P: Payload> FrameWriter<P> {
+    /// Returns the next frame.
+    pub fn write(&mut self, payloads: impl IntoIterator<Item = P>) -> Bytes {
+        let mut frame = self.next.begin_frame();
+        payloads.into_iter().for_each(|payload| put_payload(&mut frame, &mut self.codec, &payload));
+
+        self.next.number += 1;
+        self.bytes += frame.len();
+        frame.into()
+    }
+
+    /// Returns the size of all frames so far.
+    pub const fn written_bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
 /// Splits a frame into its ID and its records.
 pub(crate) fn split(mut frame: &[u8]) -> Result<(FrameId, &[u8]), MalformedRecord> {
     let stream = frame.try_get_u64_le().map_err(|_| MalformedRecord)?;

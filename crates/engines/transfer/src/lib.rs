@@ -24,9 +24,9 @@ use bytes::Bytes;
 use delivery::MalformedRecord;
 
 pub use destination::Router;
-pub use frame::Reply;
 #[doc(hidden)]
 pub use frame::fuzz_frame;
+pub use frame::{FrameWriter, Reply};
 pub use receiver::{ReceiveError, Receiver};
 pub use shipment::{Shipped, ship};
 

@@ -97,7 +97,7 @@ impl Footprint {
     }
 }
 
-/// The current footprint of a component. It is among the services of those that can share work.
+/// The current footprint of a component. It is among the services of each one.
 #[derive(Clone, Debug, Default)]
 pub struct FootprintCell(Arc<Mutex<Footprint>>);
 

@@ -463,10 +463,7 @@ impl Evaluator {
                 changes.add(id.clone());
             }
         };
-        let mut services = self.services.clone();
-        if node.can_share() {
-            services = services.with(node.live.footprint().clone());
-        }
+        let services = self.services.clone().with(node.live.footprint().clone());
 
         Host {
             id: node.id.clone(),

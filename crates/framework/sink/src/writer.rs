@@ -124,6 +124,12 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// Passes data that is buffered for batching to the endpoints. Called before endpoints stop.
     fn flush(&self) {}
 
+    /// Finishes the work that needs the endpoints. Called once when the component stops, after its input has
+    /// closed.
+    fn close(&self) -> impl Future<Output = ()> + Send {
+        std::future::ready(())
+    }
+
     /// Builds the debug info from the states of the endpoints.
     fn debug(endpoints: Vec<EndpointState>) -> Self::Debug;
 }
@@ -300,6 +306,7 @@ impl<W: Writer> Component for WriterComponent<W> {
             supervisor.catch_async(self.serve(&mut context, &orphan_warning)).await.unwrap_or(Stop::Restart);
         self.receiver.close();
         supervisor.catch(|| self.writer.flush());
+        supervisor.catch_async(self.writer.close()).await;
         let is_leaving_cluster = stop == Stop::Exit && context.setup().services().get::<Cluster>().is_some();
         let dirs: Vec<PathBuf> = self.endpoints.iter().map(|endpoint| endpoint.dir.clone()).collect();
         let stopping = join_all(self.endpoints.into_iter().map(|endpoint| async move {

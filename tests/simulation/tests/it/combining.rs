@@ -7,8 +7,8 @@ use loadtest::clock::millis;
 use rig::chaos::{NodeNumber, Schedule, Testbed as _};
 use tokio::time::sleep;
 
+use crate::testbed::counters::{COUNTERS, counter_name};
 use crate::testbed::pausable::PausableCluster;
-use crate::testbed::pushes::{COUNTERS, counter_name};
 use crate::testbed::traffic::{SERIES, STEADY};
 use crate::testbed::{Options, SimulatedCluster};
 use crate::virtual_time::{self, now_ms};

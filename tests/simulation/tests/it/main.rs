@@ -12,6 +12,7 @@ mod forwarding;
 mod guarantees;
 mod impaired_node;
 mod late_return;
+mod ordering;
 mod rollouts;
 mod seeds;
 mod sharing;

@@ -41,7 +41,13 @@ pub(super) async fn handle(server: Arc<PushState<ReceiveHttp>>, request: Request
             &format!("not found; the only endpoint is {PATH}"),
         );
     }
-    write(&server, request).await.unwrap_or_else(|rejection| {
+
+    let result = write(&server, request).await;
+    if let Some(pending_pushes) = server.push.pending_pushes.as_ref().filter(|_| result.is_ok()) {
+        pending_pushes.wait().await;
+    }
+
+    result.unwrap_or_else(|rejection| {
         server.push.metrics.rejected_requests.with_label_values(&[rejection.reason()]).inc();
         tracing::debug!(component_id = &*server.id, error = %rejection, "rejected a request");
         rejection.to_response()

@@ -24,6 +24,11 @@ const MESSAGE_2_0: &str = "io.prometheus.write.v2.Request";
 pub struct Arguments {
     /// Labels to add to series that do not already have them.
     pub external_labels: BTreeMap<String, String>,
+    /// In a cluster, whether each pushed sample goes to the node that owns its series, which keeps the series
+    /// in order. If `false`, each node sends the samples that it receives, without waiting for other nodes. It
+    /// has no effect if all endpoints set `accepts_out_of_order`. Not available in Alloy.
+    #[syntax(default = true)]
+    pub forward_pushed_samples: bool,
     /// A destination for metrics. Each endpoint has its own queue.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,

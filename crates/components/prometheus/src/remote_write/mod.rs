@@ -4,6 +4,7 @@
 
 mod arguments;
 mod destination;
+mod forwarding;
 mod moved_series;
 mod ordering;
 mod post;
@@ -17,13 +18,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
-use component::{BuildError, Footprint, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
+use component::{BuildError, Footprint, FootprintCell, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
 use model::Batch;
 use model::flow::{Consume, Samples, Visitor};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
-    BufferConfig, Config, Content, DeadLetters, Delivery, DrainResult, MetadataConfig, Metrics, QueueConfig,
-    QueuedBatch, Retention, SendOrder, SettingsHash, Status,
+    BufferConfig, Config, Content, DeadLetters, Delivery, DrainResult, MetadataConfig, Metrics, Payload as _,
+    QueueConfig, QueuedBatch, Retention, SendOrder, SettingsHash, Status,
 };
 use scrape::TargetRegistry;
 use sink::{
@@ -36,6 +37,8 @@ use tokio::runtime::Handle;
 pub use arguments::Arguments;
 use arguments::Endpoint;
 use destination::Destination;
+pub use forwarding::PendingPushes;
+use forwarding::{Forwarding, ForwardingMetrics, PushGroup};
 use moved_series::MovedSeries;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
@@ -62,6 +65,11 @@ pub struct RemoteWrite {
     ordering: Option<SampleOrdering>,
     /// Set only in a cluster.
     moved: Option<Arc<MovedSeries>>,
+    /// Set only in a cluster.
+    forwarding: Option<Forwarding>,
+    push_group: PushGroup,
+    footprint: FootprintCell,
+    is_on_one_host: bool,
 }
 
 /// The configuration of an endpoint.
@@ -111,31 +119,48 @@ impl Writer for RemoteWrite {
         let cluster = setup.services().get::<Cluster>();
         let wait = setup.services().get::<BacklogWait>().map_or_else(BacklogWait::default, |wait| *wait);
         let targets = setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default();
-        let ordering =
-            cluster.as_deref().map(|cluster| SampleOrdering::new(cluster.clone(), setup.id(), wait, targets));
+        let push_group = PushGroup::default();
+        let ordering = cluster.as_deref().map(|cluster| {
+            SampleOrdering::new(cluster.clone(), setup.id(), wait, targets, push_group.clone())
+        });
         let transfers = Transfers::new(setup);
 
         let moved =
             cluster.as_deref().map(|cluster| MovedSeries::start(cluster, setup.id(), outputs.clone()));
-        moved.iter().for_each(|moved| moved.set_labels(&arguments.external_labels));
 
         let sent = Arc::new(SentSeries::default());
-        sent.configure(arguments);
         if let Some(registry) = setup.services().get::<WriterRegistry>() {
             registry.register(setup.id(), &sent);
         }
 
-        Ok((
-            Self {
-                metrics,
-                series: series.clone(),
-                sent: sent.clone(),
-                transfers,
-                ordering,
-                moved: moved.clone(),
-            },
-            RemoteWriteInput { series, sent, moved, outputs },
-        ))
+        let local: Arc<dyn Consume<Samples>> = Arc::new(LocalInput {
+            series: series.clone(),
+            sent: sent.clone(),
+            moved: moved.clone(),
+            outputs,
+        });
+        let forwarding_metrics = ForwardingMetrics::register(setup.metrics()).map_err(BuildError::new)?;
+        let forwarding = cluster.as_deref().map(|cluster| {
+            let pending = setup.services().get::<PendingPushes>().as_deref().cloned().unwrap_or_default();
+            let group = push_group.clone();
+            Forwarding::start(cluster.clone(), setup.id(), group, local.clone(), pending, forwarding_metrics)
+        });
+        let input = RemoteWriteInput(forwarding.as_ref().map_or(local, Forwarding::input));
+
+        let writer = Self {
+            metrics,
+            series,
+            sent,
+            transfers,
+            ordering,
+            moved,
+            forwarding,
+            push_group,
+            footprint: setup.services().get::<FootprintCell>().as_deref().cloned().unwrap_or_default(),
+            is_on_one_host: cluster.is_some_and(|cluster| cluster.is_on_one_host()),
+        };
+        writer.update(arguments);
+        Ok((writer, input))
     }
 
     fn exports(receiver: MetricsReceiver) -> Exports {
@@ -209,6 +234,16 @@ impl Writer for RemoteWrite {
     fn update(&self, arguments: &Arguments) {
         self.sent.configure(arguments);
         self.moved.iter().for_each(|moved| moved.set_labels(&arguments.external_labels));
+
+        let needs_order = arguments.endpoint.iter().any(|endpoint| !endpoint.accepts_out_of_order);
+        let group = self.footprint.get().group(self.is_on_one_host).map(|group| group.0);
+        *self.push_group.lock() = group.filter(|_| needs_order && arguments.forward_pushed_samples);
+    }
+
+    async fn close(&self) {
+        if let Some(forwarding) = &self.forwarding {
+            forwarding.close().await;
+        }
     }
 
     fn tick(&self) {
@@ -363,18 +398,34 @@ fn config(
 }
 
 /// The component's input.
-struct RemoteWriteInput {
+struct RemoteWriteInput(Arc<dyn Consume<Samples>>);
+
+impl Consume<Samples> for RemoteWriteInput {
+    fn consume(&self, batch: Batch) {
+        self.0.consume(batch);
+    }
+
+    fn walk(&self, (): (), visitor: &mut dyn Visitor) {
+        self.0.walk((), visitor);
+    }
+}
+
+/// The input for the samples that this node sends.
+struct LocalInput {
     series: Arc<ActiveSeries>,
     sent: Arc<SentSeries>,
     moved: Option<Arc<MovedSeries>>,
     outputs: Arc<Outputs<Samples>>,
 }
 
-impl Consume<Samples> for RemoteWriteInput {
+impl Consume<Samples> for LocalInput {
     fn consume(&self, batch: Batch) {
         if !batch.is_exemplars_only() {
             self.series.record(&batch.layout);
-            self.sent.record(&batch);
+
+            // The slot of a forwarded batch only carries its time of arrival.
+            let pushed = QueuedBatch::is_pushed(batch.source).then(|| Batch { slot: None, ..batch.clone() });
+            self.sent.record(pushed.as_ref().unwrap_or(&batch));
             self.moved.iter().for_each(|moved| moved.record(&batch));
         }
         self.outputs.consume(batch);

@@ -112,7 +112,7 @@ impl<P: Payload> Endpoint<P> {
         let usage = queue.usage();
         self.counters.pending.iter().for_each(|(gauge, figure)| gauge.set(figure(usage.pending) as i64));
         self.counters.queue_bytes.set(usage.bytes as i64);
-        self.counters.paused.set(usage.held_rows as i64);
+        self.counters.paused.set(queue.delayed_rows() as i64);
         self.parked_rows.set(usage.parked_rows as i64);
 
         let ready_to_ack = std::mem::take(&mut queue.ready_to_ack);
@@ -181,7 +181,12 @@ impl<P: Payload> Endpoint<P> {
     /// Like [`Endpoint::enqueue`], but a rejected payload is not lost, because the caller has a copy.
     pub(crate) fn try_enqueue(&self, payload: P) -> Result<(), EnqueueError> {
         let rows = payload.rows();
+        let is_pushed = P::is_pushed(payload.source());
         self.update_queue(|queue| queue.enqueue(payload, Instant::now()))?;
+
+        if is_pushed {
+            self.hold_begun.notify_one();
+        }
         self.activity.lock().rows_in += rows as f64;
         Ok(())
     }

@@ -1,10 +1,11 @@
 //! The main queue's view of an endpoint's partitions. The `partitions` module runs them.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::Endpoint;
+use super::{Endpoint, SERVED_WINDOW};
 use crate::config::WhenFull;
-use crate::partition_key::PartitionKey;
+use crate::partition_key::{PartitionKey, TenantHash};
 use crate::payload::Payload;
 use crate::status::Status;
 
@@ -16,6 +17,21 @@ impl<P: Payload> Endpoint<P> {
     /// Returns the partitions of tenants, without the isolation queue.
     pub(crate) fn tenant_partitions(&self) -> Vec<Arc<Self>> {
         self.partitions.read().range(..PartitionKey::Isolation).map(|(_, queue)| queue.clone()).collect()
+    }
+
+    /// Like [`Endpoint::tenant_partitions`], with the tenant of each.
+    pub(crate) fn partitions_by_tenant(&self) -> Vec<(TenantHash, Arc<Self>)> {
+        let partitions = self.partitions.read();
+        partitions.iter().filter_map(|(key, queue)| Some((key.tenant()?, queue.clone()))).collect()
+    }
+
+    /// Returns the tenants without a partition whose data the receiver has accepted within `window`.
+    pub(crate) fn served_tenants(&self, window: Duration) -> Vec<TenantHash> {
+        let partitions = self.partitions.read();
+        let health = self.health.lock();
+
+        let recent = health.served_tenants.iter().filter(|(_, at)| at.elapsed() < window).map(|(key, _)| key);
+        recent.filter(|key| !partitions.contains_key(key)).filter_map(|key| key.tenant()).collect()
     }
 
     /// Returns the bytes that the partitions have in memory.
@@ -33,12 +49,12 @@ impl<P: Payload> Endpoint<P> {
 
     /// Returns whether the receiver seems to accept the data of tenants without a partition.
     fn serves_other_tenants(&self) -> bool {
+        let serves_any = !self.served_tenants(SERVED_WINDOW).is_empty();
         let partitions = self.partitions.read();
 
         // A denied tenant may never recover, so it must not hold up tenants that have yet to send.
         let mut named = partitions.range(..PartitionKey::Isolation).filter(|(key, _)| key.is_named());
-        named.any(|(_, partition)| partition.denied_for().is_some())
-            || self.health.lock().served_tenants.keys().any(|tenant| !partitions.contains_key(tenant))
+        serves_any || named.any(|(_, partition)| partition.denied_for().is_some())
     }
 
     /// Returns the status of the endpoint, including its partitions.
@@ -50,6 +66,7 @@ impl<P: Payload> Endpoint<P> {
                 status.isolated_samples = other.pending_samples as u64 + other.disk_samples;
             }
 
+            status.partitioned_samples += other.pending_samples as u64 + other.disk_samples;
             status.pending_samples += other.pending_samples;
             status.queue_bytes += other.queue_bytes;
             status.disk_samples += other.disk_samples;

@@ -22,6 +22,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// A tenant counts as served for this long after the receiver has accepted its data.
 pub(crate) const SERVED_WINDOW: Duration = Duration::from_secs(300);
+/// A tenant counts as throttled for this long after a 429. Under a rate limit, some requests still succeed.
+const THROTTLED_WINDOW: Duration = Duration::from_secs(60);
 
 /// Logs an event of an endpoint with its name and URL. The span is that of its component, because the caller
 /// may run in the task of another one.
@@ -42,6 +44,10 @@ pub(super) struct HealthState {
     rejected_at: Option<Instant>,
     /// Not in the status, because it can include credentials.
     delivered_partition: String,
+    /// The key of that partition.
+    delivered_key: Option<PartitionKey>,
+    /// When the receiver last throttled each tenant, for those of the last [`THROTTLED_WINDOW`].
+    throttled_tenants: BTreeMap<PartitionKey, Instant>,
     /// When the receiver last stored data of each tenant. Entries expire after
     /// [`SERVED_WINDOW`], so there is at most one for each request of that time.
     pub served_tenants: BTreeMap<PartitionKey, Instant>,
@@ -75,6 +81,10 @@ struct OngoingLoss {
 }
 
 impl HealthState {
+    fn is_throttled(&self, tenant: PartitionKey) -> bool {
+        self.throttled_tenants.get(&tenant).is_some_and(|at| at.elapsed() < THROTTLED_WINDOW)
+    }
+
     /// Returns the current status.
     pub fn status(&self, now: Instant) -> Status {
         let overflow = self.dropping.as_ref().filter(|loss| loss.expires_at.is_none_or(|at| now < at));
@@ -102,15 +112,28 @@ impl<P: Payload> Endpoint<P> {
 
         let mut health = self.health.lock();
         health.rejected_share.record_stored(rows - rejected, Instant::now());
-        payload.partition().clone_into(&mut health.delivered_partition);
+
+        let tenant = PartitionKey::for_payload(payload);
+        if !health.is_throttled(tenant) || health.delivered_key.is_none_or(|key| health.is_throttled(key)) {
+            payload.partition().clone_into(&mut health.delivered_partition);
+            health.delivered_key = Some(tenant);
+        }
+
         health.status.delivered_at = Some(wall_clock::now());
         health.delivered_at = Some(Instant::now());
-        health.served_tenants.insert(PartitionKey::for_payload(payload), Instant::now());
+        health.served_tenants.insert(tenant, Instant::now());
 
         // A partial write is reported as a loss, because it may have stored nothing.
         if outcome == Outcome::Accepted {
             health.rejections.accepted(Instant::now());
         }
+    }
+
+    /// Notes that the receiver has throttled the tenant of `payload`.
+    pub(crate) fn record_throttled(&self, payload: &P) {
+        let tenants = &mut self.health.lock().throttled_tenants;
+        tenants.retain(|_, at| at.elapsed() < THROTTLED_WINDOW);
+        tenants.insert(PartitionKey::for_payload(payload), Instant::now());
     }
 
     /// Notes that the receiver has rejected a whole request.
@@ -144,9 +167,16 @@ impl<P: Payload> Endpoint<P> {
         self.health.lock().failing_since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
-    /// Returns the [`Payload::partition`] of the data that the receiver stored last.
+    /// Returns the [`Payload::partition`] of the data that the receiver stored last. A tenant that is not
+    /// throttled takes precedence.
     pub fn accepted_partition(&self) -> String {
         self.health.lock().delivered_partition.clone()
+    }
+
+    /// Returns whether the receiver has lately throttled the tenant of [`Endpoint::accepted_partition`].
+    pub fn is_accepted_partition_throttled(&self) -> bool {
+        let health = self.health.lock();
+        health.delivered_key.is_some_and(|key| health.is_throttled(key))
     }
 
     /// Returns when the receiver last stored data.

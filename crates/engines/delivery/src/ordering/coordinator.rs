@@ -7,13 +7,17 @@ use hashbrown::HashMap;
 use tokio::time::Instant;
 
 use super::{Activity, BacklogReport, Round};
-use crate::queue::{EARLIEST_TIME, Release, keep_oldest};
+use crate::queue::{EARLIEST_TIME, HeldPushes, Release, TenantBound, keep_oldest};
 
 /// The longest wait for an unresponsive member that is not behind. By then it has either sent the data of its
 /// last seconds, or been declared lost.
 const MAX_WAIT_WITHOUT_BACKLOG: Duration = Duration::from_secs(10);
 /// How long [`Coordinator::record_reachable`] is valid.
 const REACHABLE_WINDOW: Duration = Duration::from_secs(10);
+/// How often in a row a pushed source may alternate with other nodes. Each turn takes a round and a request,
+/// so nodes that keep disagreeing about the source's owner would fall behind its senders without end. A move
+/// takes a few turns.
+pub(super) const MAX_TURNS: u32 = 200;
 
 /// The state of another node, as observed in one round.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,10 +36,15 @@ pub enum PeerState {
 }
 
 impl PeerState {
-    /// Returns the time of the node's oldest data of each source, or `None` if it may have any data.
-    fn backlog(&self, is_outage: bool) -> Option<Vec<(u64, i64)>> {
+    /// Returns the time of the node's oldest data of each source, or `None` if it may have any data. It omits
+    /// [`Self::failing_tenants`].
+    fn backlog(&self, round: &Round, is_outage: bool) -> Option<Vec<(u64, i64)>> {
         match self {
-            Self::Reported(report) | Self::Leaving(report) => Some(report.oldest.clone()),
+            Self::Reported(report) | Self::Leaving(report) => {
+                let tenants = report.tenants.iter().filter(|bound| self.is_cause_of(bound, round));
+                let tenants = tenants.map(|bound| (bound.source, bound.time));
+                Some(report.oldest.iter().copied().chain(tenants).collect())
+            }
             // The list may lack the sources of the node's last second. In an outage, waiting costs nothing.
             Self::Missing(_, Some(sources)) if !is_outage => {
                 // The list has no times, so the data may be older than any other.
@@ -43,6 +52,21 @@ impl PeerState {
             }
             Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(..) => None,
         }
+    }
+
+    /// Returns the node's data that is late because of its tenant, and would be late on any node.
+    fn failing_tenants<'a>(&'a self, round: &'a Round) -> impl Iterator<Item = TenantBound> {
+        let bounds = match self {
+            Self::Reported(report) | Self::Leaving(report) => &report.tenants[..],
+            Self::Unresponsive | Self::UnresponsiveWithoutBacklog | Self::Missing(..) => &[],
+        };
+        bounds.iter().copied().filter(|bound| !self.is_cause_of(bound, round))
+    }
+
+    /// Returns whether the node itself is the reason why it has not delivered a tenant's data.
+    fn is_cause_of(&self, bound: &TenantBound, round: &Round) -> bool {
+        self.is_unavailable()
+            && (self.has_activity(Activity::Stuck) || round.served_tenants.contains(&bound.tenant))
     }
 
     /// Returns whether the node has reported this activity.
@@ -67,6 +91,8 @@ pub struct Decision {
     /// What may be sent of each source. A source is absent while it waits for a node whose backlog is
     /// unknown.
     pub limits: Vec<(u64, Release)>,
+    /// The lower limits of single tenants, sorted.
+    pub tenant_limits: Vec<TenantBound>,
     /// The nodes that this one waits for.
     pub awaited: BTreeSet<String>,
     /// The nodes whose wait timed out in this round. The receiver may reject their older data.
@@ -124,6 +150,8 @@ struct Wait {
     waited_for: HashMap<u64, Duration>,
     /// How long this node has been out of memory while the nodes that it waits for did nothing.
     stalled_for: Duration,
+    /// For each pushed source that alternates with other nodes: its latest limit, and the turns so far.
+    turns: HashMap<u64, (Release, u32)>,
     previous: Decision,
 }
 
@@ -167,7 +195,7 @@ impl Coordinator {
         let mut available = Constraints::default();
         let mut unavailable = Constraints::default();
         for (name, state) in peers {
-            let backlog = state.backlog(is_outage);
+            let backlog = state.backlog(round, is_outage);
             if backlog.as_ref().is_some_and(Vec::is_empty) {
                 continue;
             }
@@ -196,11 +224,14 @@ impl Coordinator {
             decision.expired_sources = decision.expired_sources.max(expired_sources);
         }
 
+        decision.await_tenants(round, peers, &wait.previous);
+
         // A source without a new limit keeps the one from an earlier round, which is still valid.
         decision.limits.retain(|(_, release)| *release > Release::Nothing);
         decision.limits.sort_unstable();
         decision.has_changed = decision.limits != wait.previous.limits;
         wait.break_deadlock(&situation, self.timeout, &mut decision);
+        wait.limit_pushes(round, &mut decision);
 
         self.wait = Some(Wait { previous: decision.clone(), ..wait });
         decision
@@ -254,6 +285,28 @@ impl Coordinator {
     }
 }
 
+impl Decision {
+    /// Adds the waits for failing tenants. They have no timeout, because the newer data would fail as well.
+    /// They end once held data fills the queue, which would delay the other tenants.
+    fn await_tenants(&mut self, round: &Round, peers: &BTreeMap<String, PeerState>, previous: &Self) {
+        for (name, state) in peers {
+            let bounds = Vec::from_iter(state.failing_tenants(round));
+            if bounds.is_empty() {
+                continue;
+            }
+
+            if !round.is_full {
+                self.awaited.insert(name.clone());
+                self.tenant_limits.extend(bounds);
+            } else if !previous.tenant_limits.is_empty() {
+                self.abandoned.insert(name.clone());
+                self.expired_sources = self.expired_sources.max(bounds.len());
+            }
+        }
+        self.tenant_limits.sort_unstable();
+    }
+}
+
 /// Returns whether this node or one of its peers has reported `activity`.
 fn any_node_is(activity: Activity, round: &Round, peers: &BTreeMap<String, PeerState>) -> bool {
     round.activity == activity || peers.values().any(|peer| peer.has_activity(activity))
@@ -275,7 +328,42 @@ impl Wait {
             expired += usize::from(earlier < Some(timeout) && time >= Some(timeout));
             self.waited_for.extend(time.map(|time| (source, time)));
         }
+
+        // The hold of a pushed source need never end, so its timeout ends with the incident.
+        for HeldPushes { source, .. } in &situation.round.pushed {
+            if unavailable.release(*source) == Release::All {
+                self.waited_for.remove(source);
+            }
+        }
         expired
+    }
+
+    /// Limits pushed sources to the payloads that had arrived when the round began, and ends their wait after
+    /// [`MAX_TURNS`].
+    fn limit_pushes(&mut self, round: &Round, decision: &mut Decision) {
+        let mut earlier_turns = std::mem::take(&mut self.turns);
+
+        for &HeldPushes { source, oldest, newest } in &round.pushed {
+            let Ok(index) = decision.limits.binary_search_by_key(&source, |(source, _)| *source) else {
+                continue;
+            };
+            let limit = &mut decision.limits[index].1;
+            let whole_round = Release::UpTo(newest);
+
+            let (previous, turns) = earlier_turns.remove(&source).unwrap_or((Release::Nothing, 0));
+            let is_turn = *limit != previous && oldest.is_some_and(|oldest| *limit >= Release::UpTo(oldest));
+            let turns = turns + u32::from(is_turn);
+
+            if *limit >= whole_round {
+                *limit = whole_round;
+            } else if turns > MAX_TURNS {
+                *limit = whole_round;
+                decision.abandoned.extend(decision.awaited.iter().cloned());
+                decision.expired_sources += 1;
+            } else {
+                self.turns.insert(source, (*limit, turns));
+            }
+        }
     }
 
     /// Releases everything if no node makes progress. Two nodes that are out of memory can each have the data

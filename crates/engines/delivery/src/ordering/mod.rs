@@ -9,6 +9,8 @@
 //! time, and a source waits no longer than that for all such peers together. The limit does not apply while
 //! no node can deliver, because waiting then costs nothing.
 //!
+//! The data of a failing tenant delays only that tenant's newer data, for as long as its node keeps retrying.
+//!
 //! This module has no I/O. The caller runs rounds: [`Endpoint::begin_round`], then [`Endpoint::report`] on
 //! every peer, then [`Coordinator::decide`] and [`Endpoint::end_round`].
 
@@ -27,9 +29,10 @@ use tokio::time::Instant;
 
 pub use coordinator::{Coordinator, Decision, PeerState};
 
-use crate::endpoint::Endpoint;
+use crate::endpoint::{Endpoint, SERVED_WINDOW};
+use crate::partition_key::TenantHash;
 use crate::payload::Payload;
-use crate::queue::Epoch;
+use crate::queue::{Epoch, HeldPushes, TenantBound, keep_oldest};
 
 /// The maximum number of sources per round. The remaining sources follow as holds end.
 pub const MAX_ROUND_SOURCES: usize = 100_000;
@@ -48,8 +51,8 @@ pub enum Activity {
     /// Requests fail, and none has succeeded lately.
     Failing,
     /// The node cannot deliver the reported backlog, regardless of the receiver's availability: it sends
-    /// nothing and its disk fails, the receiver rejects all that it sends, or all of that backlog belongs to
-    /// tenants whose requests fail.
+    /// nothing and its disk fails, or the receiver rejects all that it sends. See also
+    /// [`BacklogReport::without_tenants`].
     Stuck,
 }
 
@@ -60,13 +63,38 @@ pub struct BacklogReport {
     pub activity: Activity,
     /// The sources that have undelivered data, each with a lower bound of its time.
     pub oldest: Vec<(u64, i64)>,
+    /// The data that `oldest` omits: that of tenants with a partition, or that wait for one on another node.
+    pub tenants: Vec<TenantBound>,
+    /// Whether the node is delivering any of that data.
+    pub delivers_tenants: bool,
+}
+
+impl BacklogReport {
+    /// Returns the report for a node that holds all tenants of a source together. That node must not wait
+    /// indefinitely for a failing tenant.
+    #[must_use]
+    pub fn without_tenants(self) -> Self {
+        let only_fails = self.oldest.is_empty() && !self.tenants.is_empty() && !self.delivers_tenants;
+        let activity = match self.activity {
+            Activity::Delivering | Activity::Idle if only_fails => Activity::Stuck,
+            activity => activity,
+        };
+
+        let mut oldest = HashMap::from_iter(self.oldest);
+        self.tenants.iter().for_each(|bound| keep_oldest(&mut oldest, bound.source, bound.time));
+        Self { activity, oldest: oldest.into_iter().collect(), ..Self::default() }
+    }
 }
 
 /// The state of a queue at the start of a round.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Round {
     /// The sources that wait for other nodes.
     pub sources: Vec<u64>,
+    /// The pushed ones among them.
+    pub pushed: Vec<HeldPushes>,
+    /// The tenants that the node is delivering without failures.
+    pub served_tenants: Vec<TenantHash>,
     /// The recent outcome of the node's requests to the receiver.
     pub activity: Activity,
     /// Whether held data takes so much memory that the queue has stopped reading its log.
@@ -88,13 +116,30 @@ impl<P: Payload> Endpoint<P> {
         let is_full = self.with_queue(|queue| queue.is_full_of_holds());
         let waits_for_own_log = is_full && self.with_queue(|queue| queue.waits_for_own_log());
 
-        Round { sources, activity: self.activity(), is_full, waits_for_own_log, epoch }
+        let pushed = self.with_queue(|queue| queue.held_pushes(&sources));
+        let served_tenants = self.served_tenants(DELIVERING_WINDOW);
+
+        Round {
+            sources,
+            pushed,
+            served_tenants,
+            activity: self.activity(),
+            is_full,
+            waits_for_own_log,
+            epoch,
+        }
     }
 
     /// Releases what the decision allows.
     pub fn end_round(&self, round: &Round, decision: &Decision) {
         self.update_queue(|queue| {
             queue.set_awaits_backlog(decision.is_outage || decision.awaits_backlog);
+            queue.set_holds_are_routine(
+                round.pushed.len() == round.sources.len() && decision.awaited.is_empty(),
+            );
+
+            let sources = decision.limits.iter().map(|(source, _)| *source);
+            queue.set_tenant_limits(round.epoch, sources, &decision.tenant_limits);
             queue.apply_peer_limits(round.epoch, decision.limits.iter().copied());
         });
         self.counters.pauses_expired.inc_by(decision.expired_sources as u64);
@@ -111,20 +156,22 @@ impl<P: Payload> Endpoint<P> {
         let sources: HashSet<u64> = sources.iter().copied().collect();
         let mut oldest = HashMap::new();
         // Data moves from the main queue to a partition, so this order cannot miss any.
-        let mut has_deliverable_backlog = self.with_queue(|queue| queue.find_oldest(&sources, &mut oldest));
+        let mut tenants = self.with_queue(|queue| {
+            queue.find_oldest(&sources, &mut oldest);
+            queue.waiting_tenants(&sources)
+        });
 
-        for partition in self.tenant_partitions() {
-            partition.with_queue(|queue| {
-                has_deliverable_backlog |= queue.find_oldest(&sources, &mut oldest) && !queue.is_failing();
-            });
+        let mut delivers_tenants = false;
+        for (tenant, partition) in self.partitions_by_tenant() {
+            let mut of_tenant = HashMap::new();
+            partition.with_queue(|queue| queue.find_oldest(&sources, &mut of_tenant));
+
+            delivers_tenants |= !of_tenant.is_empty() && !partition.is_failing();
+            tenants.extend(of_tenant.into_iter().map(|(source, time)| TenantBound { source, tenant, time }));
         }
 
-        // A peer holds all tenants of a source, so it must not wait indefinitely for a failing tenant.
-        let activity = match self.activity() {
-            Activity::Delivering if !has_deliverable_backlog && !oldest.is_empty() => Activity::Stuck,
-            activity => activity,
-        };
-        BacklogReport { activity, oldest: oldest.into_iter().collect() }
+        let oldest = oldest.into_iter().collect();
+        BacklogReport { activity: self.activity(), oldest, tenants, delivers_tenants }
     }
 
     /// Returns the sources with undelivered data, or `None` while they are unknown. Sources that only wait
@@ -147,13 +194,18 @@ impl<P: Payload> Endpoint<P> {
 
         if self.accepted_at().is_some_and(|at| at.elapsed() < DELIVERING_WINDOW) {
             Activity::Delivering
-        } else if self.is_failing() || self.tenant_partitions().iter().any(|tenant| tenant.is_failing()) {
+        } else if self.is_failing() || self.are_all_tenants_failing() {
             Activity::Failing
         } else if is_rejected || self.own_status().disk.is_some() {
             Activity::Stuck
         } else {
             Activity::Idle
         }
+    }
+
+    fn are_all_tenants_failing(&self) -> bool {
+        self.tenant_partitions().iter().any(|tenant| tenant.is_failing())
+            && self.served_tenants(SERVED_WINDOW).is_empty()
     }
 
     fn is_failing(&self) -> bool {

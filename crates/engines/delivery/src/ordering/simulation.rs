@@ -10,7 +10,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::Instant;
 
-use super::{Activity, BacklogReport, Coordinator, PeerState, Round};
+use super::{BacklogReport, Coordinator, PeerState, Round};
 use crate::queue::{Coordination, DiskBacklog, DiskIndex, Limits, Phase, Queue};
 use crate::testing::{OVERHEAD, Rows};
 
@@ -174,8 +174,7 @@ impl Simulation {
         let Some(process) = &mut self.nodes[node].process else { return };
         let Some(mut open) = process.round.take() else {
             let (epoch, sources) = process.queue.awaiting_peers(usize::MAX);
-            let round =
-                Round { sources, activity: Activity::Idle, is_full: false, waits_for_own_log: false, epoch };
+            let round = Round { sources, epoch, ..Round::default() };
             process.round = Some(OpenRound { round, remaining, peers });
             return;
         };
@@ -189,7 +188,7 @@ impl Simulation {
         let state = self.queue(peer).map_or(PeerState::Unresponsive, |queue| {
             let mut oldest = HashMap::new();
             queue.find_oldest(&sources, &mut oldest);
-            PeerState::Reported(BacklogReport { activity: Activity::Idle, oldest: Vec::from_iter(oldest) })
+            PeerState::Reported(BacklogReport { oldest: Vec::from_iter(oldest), ..BacklogReport::default() })
         });
         open.peers.entry(peer.to_string()).or_insert(state);
         self.nodes[node].process.as_mut().unwrap().round = Some(open);

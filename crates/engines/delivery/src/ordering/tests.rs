@@ -12,6 +12,8 @@ struct Node {
     now: Instant,
     is_full: bool,
     waits_for_own_log: bool,
+    pushed: Vec<HeldPushes>,
+    served_tenants: Vec<TenantHash>,
 }
 
 impl Node {
@@ -21,6 +23,8 @@ impl Node {
             now: Instant::now(),
             is_full: false,
             waits_for_own_log: false,
+            pushed: Vec::new(),
+            served_tenants: Vec::new(),
         }
     }
 
@@ -29,6 +33,8 @@ impl Node {
         let peers = peers.iter().map(|(name, state)| ((*name).to_owned(), state.clone())).collect();
         let round = Round {
             sources: vec![7],
+            pushed: self.pushed.clone(),
+            served_tenants: self.served_tenants.clone(),
             activity,
             is_full: self.is_full,
             waits_for_own_log: self.waits_for_own_log,
@@ -43,7 +49,7 @@ impl Node {
 }
 
 fn reported(time: i64, activity: Activity) -> PeerState {
-    PeerState::Reported(BacklogReport { activity, oldest: vec![(7, time)] })
+    PeerState::Reported(BacklogReport { activity, oldest: vec![(7, time)], ..BacklogReport::default() })
 }
 
 #[test]
@@ -162,7 +168,7 @@ fn unresponsive_peer_without_a_backlog_times_out_sooner() {
 #[test]
 fn leaving_peer_is_awaited_until_it_has_transferred_its_backlog() {
     let mut node = Node { is_full: true, waits_for_own_log: true, ..Node::new() };
-    let report = BacklogReport { activity: Failing, oldest: vec![(7, 10)] };
+    let report = BacklogReport { activity: Failing, oldest: vec![(7, 10)], ..BacklogReport::default() };
 
     assert_eq!(node.run(600, Idle, &[("a", PeerState::Leaving(report))]).limits, [(7, UpTo(10))]);
 }
@@ -188,4 +194,71 @@ fn lost_node_delays_other_sources_only_in_an_outage() {
     assert_eq!(Node::new().run(1, Delivering, &lost_with(&[7])).limits, [(7, UpTo(i64::MIN))]);
     assert_eq!(Node::new().run(1, Delivering, &lost_with(&[8])).limits, [(7, All)]);
     assert_eq!(Node::new().run(1, Failing, &lost_with(&[8])).limits, []);
+}
+
+const THROTTLED: TenantBound = TenantBound { source: 7, tenant: 3, time: 10 };
+
+fn with_throttled_tenant(activity: Activity) -> [(&'static str, PeerState); 1] {
+    [("a", PeerState::Reported(BacklogReport { activity, tenants: vec![THROTTLED], ..<_>::default() }))]
+}
+
+#[test]
+fn failing_tenant_is_awaited_alone_and_without_a_timeout() {
+    for activity in [Delivering, Idle, Failing] {
+        let decision = Node::new().run(3600, Delivering, &with_throttled_tenant(activity));
+
+        assert_eq!((decision.limits, decision.tenant_limits), (vec![(7, All)], vec![THROTTLED]));
+    }
+}
+
+#[test]
+fn failing_peer_times_out_for_a_tenant_that_this_node_delivers() {
+    let mut node = Node { served_tenants: vec![THROTTLED.tenant], ..Node::new() };
+    assert_eq!(node.run(30, Delivering, &with_throttled_tenant(Failing)).limits, [(7, UpTo(10))]);
+
+    let decision = node.run(1, Delivering, &with_throttled_tenant(Failing));
+    assert_eq!((decision.limits, decision.tenant_limits), (vec![(7, All)], vec![]));
+}
+
+#[test]
+fn wait_for_a_tenant_ends_when_held_data_fills_the_queue() {
+    let mut node = Node::new();
+    node.run(1, Delivering, &with_throttled_tenant(Delivering));
+
+    node.is_full = true;
+    let decision = node.run(1, Delivering, &with_throttled_tenant(Delivering));
+    assert_eq!((decision.tenant_limits, decision.expired_sources), (vec![], 1));
+}
+
+fn holding_pushes(oldest: i64, newest: i64) -> Node {
+    Node { pushed: vec![HeldPushes { source: 7, oldest: Some(oldest), newest }], ..Node::new() }
+}
+
+#[test]
+fn round_releases_only_the_pushes_that_preceded_it() {
+    assert_eq!(holding_pushes(10, 20).run(1, Idle, &[]).limits, [(7, UpTo(20))]);
+    assert_eq!(holding_pushes(10, 20).run(1, Idle, &[("a", reported(15, Idle))]).limits, [(7, UpTo(15))]);
+}
+
+#[test]
+fn pushed_source_has_a_new_timeout_for_each_incident() {
+    let mut node = holding_pushes(10, 20);
+
+    for _ in 0..3 {
+        assert_eq!(node.run(20, Delivering, &[("a", PeerState::Missing(Duration::ZERO, None))]).limits, []);
+        assert_eq!(node.run(1, Delivering, &[]).limits, [(7, UpTo(20))]);
+    }
+}
+
+#[test]
+fn pushed_source_stops_alternating_with_a_peer_but_waits_for_any_backlog() {
+    let rounds = i64::from(coordinator::MAX_TURNS) + 1;
+
+    for (own_oldest, expected) in [(0, UpTo(9000)), (8000, UpTo(rounds))] {
+        let mut node = holding_pushes(own_oldest, 9000);
+        let decisions =
+            Vec::from_iter((1..=rounds).map(|time| node.run(1, Idle, &[("a", reported(time, Delivering))])));
+
+        assert_eq!(decisions[rounds as usize - 1].limits, [(7, expected)]);
+    }
 }

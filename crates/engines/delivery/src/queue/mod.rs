@@ -44,6 +44,7 @@ use item::{Item, ItemId};
 pub(crate) use item::{Position, Resolution, Slice, Storage};
 use lanes::Lanes;
 pub(crate) use release::{Coordination, EARLIEST_TIME, keep_oldest};
+pub use release::{HeldPushes, TenantBound};
 use schedule::Schedule;
 pub(crate) use sending::Step;
 pub use states::Release;
@@ -357,6 +358,16 @@ impl<P: Payload> Queue<P> {
     /// Records whether the holds wait for the backlog of other nodes, or for their receiver.
     pub fn set_awaits_backlog(&mut self, awaits_backlog: bool) {
         self.holds.awaits_backlog = awaits_backlog;
+    }
+
+    /// Records whether the latest round had only pushed data, which waited for no node.
+    pub fn set_holds_are_routine(&mut self, are_routine: bool) {
+        self.holds.are_routine = are_routine;
+    }
+
+    /// Returns the held rows, unless they only wait for the round that all pushed data needs.
+    pub fn delayed_rows(&self) -> usize {
+        if self.holds.are_routine { 0 } else { self.holds.total.rows }
     }
 
     /// Returns whether the latest request failed or is slow.

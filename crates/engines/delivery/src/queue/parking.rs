@@ -8,7 +8,7 @@ use std::collections::BinaryHeap;
 
 use tokio::time::Instant;
 
-use super::holds::{Hold, Parked};
+use super::holds::Parked;
 use super::{Coordination, Queue};
 use crate::payload::Payload;
 
@@ -38,7 +38,7 @@ impl<P: Payload> Queue<P> {
     }
 
     fn select_parked_from(&self, position: u64) -> Vec<Parked> {
-        let mut sources: Vec<_> = self.holds.sources.values().map(Hold::sendable_parked).collect();
+        let mut sources: Vec<_> = self.holds.sendable_parked().collect();
         let mut oldest_of_sources = BinaryHeap::new();
         for (index, source) in sources.iter_mut().enumerate() {
             let oldest = source.next().filter(|oldest| oldest.record >= position);

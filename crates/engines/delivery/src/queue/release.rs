@@ -3,6 +3,8 @@
 //! A hold begins when the node acquires a source, adopts data of it, or finds data of it on disk at startup.
 //! Held payloads are released in time order, up to the oldest data that is still on another node or outside
 //! the front of this queue. The hold ends when neither can contain anything older.
+//!
+//! No node acquires a pushed source, so each of its payloads begins or extends a hold.
 
 use std::time::Duration;
 
@@ -12,6 +14,7 @@ use tokio::time::Instant;
 use super::holds::{Hold, Pause};
 use super::{Disk, DiskBacklog, DiskIndex, EnqueueError, Epoch, Intake, Parked, Queue, Release};
 use crate::config::SendOrder;
+use crate::partition_key::TenantHash;
 use crate::payload::Payload;
 
 /// Bounds the acquired sources that never produce data for this queue, as when relabeling drops it all.
@@ -30,6 +33,29 @@ pub(crate) enum Coordination {
     Reports,
     /// The queue also holds data until [`Queue::apply_peer_limits`] releases it.
     Holds,
+}
+
+/// A lower bound for the time of one tenant's undelivered data of a source.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TenantBound {
+    /// See [`Payload::source`].
+    pub source: u64,
+    /// The tenant.
+    pub tenant: TenantHash,
+    /// In milliseconds since the epoch.
+    pub time: i64,
+}
+
+/// The payloads of a [pushed](Payload::is_pushed) source that a round decides on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HeldPushes {
+    /// See [`Payload::source`].
+    pub source: u64,
+    /// The time of the oldest payload that waits for the limit of the source, unless none is in the front.
+    pub oldest: Option<i64>,
+    /// The time of the last payload that had arrived. Older data of later ones may be missing from the
+    /// round's reports.
+    pub newest: i64,
 }
 
 /// Lowers the entry of `source` to `time`, or adds it.
@@ -54,7 +80,7 @@ impl<P: Payload> Queue<P> {
     /// Accepts the index of the records that an earlier process has left, and holds their sources.
     pub fn load_index(&mut self, index: DiskIndex) {
         if self.coordination == Coordination::Holds {
-            for source in index.sources().filter(|source| P::can_move(*source)) {
+            for source in index.sources().filter(|source| Self::is_shared(*source)) {
                 self.hold(source, index.time_bounds(source).max());
             }
         }
@@ -62,9 +88,16 @@ impl<P: Payload> Queue<P> {
         self.backlog = self.backlog.min(DiskBacklog::Unread);
     }
 
+    /// Returns whether other nodes may have older data of `source`.
+    fn is_shared(source: u64) -> bool {
+        P::can_move(source) || P::is_pushed(source)
+    }
+
     /// Begins or restarts a hold for data up to the time `newest`.
     fn hold(&mut self, source: u64, newest: Option<i64>) -> &mut Hold<P> {
         let limit = if self.coordination == Coordination::Holds { Release::Nothing } else { Release::All };
+        self.holds.are_routine = false;
+
         let hold = self.holds.begin(source, limit);
         hold.newest = hold.newest.max(newest);
         hold
@@ -73,14 +106,34 @@ impl<P: Payload> Queue<P> {
     /// Notes a payload that this node has produced. A hold waits only for data that is older than the first
     /// one, because other nodes may keep producing the same source.
     pub(super) fn record_produced(&mut self, payload: &P) {
+        if self.coordination == Coordination::Holds && P::is_pushed(payload.source()) {
+            return self.hold_push(payload);
+        }
+
         if let Some(hold) = self.holds.sources.get_mut(&payload.source()).filter(|hold| hold.awaits_data) {
             hold.newest = hold.newest.max(Some(payload.time()));
             hold.awaits_data = false;
         }
     }
 
+    /// Holds a pushed payload until a later round. The round in progress stays valid for earlier payloads.
+    fn hold_push(&mut self, payload: &P) {
+        let hold = match self.holds.sources.get_mut(&payload.source()) {
+            Some(hold) => hold,
+            None => self.holds.begin(payload.source(), Release::Nothing),
+        };
+
+        hold.limit = hold.limit.min(hold.newest.map_or(Release::Nothing, Release::UpTo));
+        hold.newest = hold.newest.max(Some(payload.time()));
+    }
+
     /// Holds the data that `source` produces from now on, at least until [`Queue::resume`].
     pub fn pause(&mut self, source: u64) {
+        // Each of its payloads is held anyway, and the next one may go to another node.
+        if P::is_pushed(source) {
+            return;
+        }
+
         if self.acquired.len() >= MAX_ACQUIRED {
             self.acquired.clear();
         }
@@ -114,7 +167,7 @@ impl<P: Payload> Queue<P> {
         self.check_capacity(payloads.iter().map(P::bytes).sum())?;
 
         for payload in payloads {
-            if self.coordination == Coordination::Holds && P::can_move(payload.source()) {
+            if self.coordination == Coordination::Holds && Self::is_shared(payload.source()) {
                 self.hold(payload.source(), Some(payload.time()));
             }
 
@@ -138,33 +191,69 @@ impl<P: Payload> Queue<P> {
 
     /// Returns the current epoch, and up to `max` held sources that wait for other nodes.
     pub fn awaiting_peers(&self, max: usize) -> (Epoch, Vec<u64>) {
-        let waiting = self.holds.sources.iter().filter(|(_, hold)| hold.limit < Release::All);
+        let waiting = self.holds.sources.iter().filter(|(_, hold)| hold.awaits_peers());
         (self.holds.epoch, waiting.map(|(source, _)| *source).take(max).collect())
+    }
+
+    /// Returns the state of the pushed sources among `sources`.
+    pub fn held_pushes(&self, sources: &[u64]) -> Vec<HeldPushes> {
+        let held = sources.iter().filter(|source| P::is_pushed(**source)).filter_map(|&source| {
+            let hold = self.holds.sources.get(&source)?;
+            Some(HeldPushes { source, oldest: hold.oldest_of_other_tenants(), newest: hold.newest? })
+        });
+        held.collect()
+    }
+
+    /// Replaces the limits that single tenants of `sources` have with the sorted `bounds` from the reports
+    /// since `epoch`. Call [`Queue::apply_peer_limits`] afterwards.
+    pub fn set_tenant_limits(
+        &mut self,
+        epoch: Epoch,
+        sources: impl IntoIterator<Item = u64>,
+        bounds: &[TenantBound],
+    ) {
+        for source in sources {
+            if let Some(hold) = self.holds.sources.get_mut(&source).filter(|hold| hold.epoch <= epoch) {
+                let first = bounds.partition_point(|bound| bound.source < source);
+                let of_source = bounds[first..].iter().take_while(|bound| bound.source == source);
+
+                let awaited = of_source.filter(|bound| !hold.is_cleared_by(Release::UpTo(bound.time)));
+                hold.tenant_limits = awaited.map(|bound| (bound.tenant, bound.time)).collect();
+            }
+        }
     }
 
     /// Applies, for each source, what the reports of other nodes since `epoch` allow.
     pub fn apply_peer_limits(&mut self, epoch: Epoch, limits: impl IntoIterator<Item = (u64, Release)>) {
         for (source, limit) in limits {
             if let Some(hold) = self.holds.sources.get_mut(&source).filter(|hold| hold.epoch <= epoch) {
-                // What remains on other nodes is then newer than anything here, and they wait for this node.
-                let is_cleared = !hold.awaits_data && hold.newest.is_none_or(|newest| limit.allows(newest));
-                hold.limit = if is_cleared { Release::All } else { limit };
+                hold.limit = if hold.is_cleared_by(limit) { Release::All } else { limit };
             }
         }
         self.release_ready();
     }
 
-    /// Lowers each entry of `oldest` to the time of that source's oldest undelivered data. Returns whether
-    /// the queue has data of any of the `sources`.
-    pub fn find_oldest(&self, sources: &HashSet<u64>, oldest: &mut HashMap<u64, i64>) -> bool {
+    /// Lowers each entry of `oldest` to the time of that source's oldest undelivered data, except for that of
+    /// [`Queue::waiting_tenants`].
+    pub fn find_oldest(&self, sources: &HashSet<u64>, oldest: &mut HashMap<u64, i64>) {
         let in_memory = self.lanes.items().chain(&self.back).map(|item| &item.payload);
         let in_memory = in_memory.map(|payload| (payload.source(), payload.time()));
         let elsewhere = sources.iter().filter_map(|&source| {
-            Some((source, self.held_times(source).chain(self.unread_times(source)).min()?))
+            let held = self.holds.sources.get(&source).and_then(Hold::oldest_of_other_tenants);
+            Some((source, self.unread_times(source).chain(held).min()?))
         });
 
         let found = in_memory.filter(|(source, _)| sources.contains(source)).chain(elsewhere);
-        found.map(|(source, time)| keep_oldest(oldest, source, time)).count() > 0
+        found.for_each(|(source, time)| keep_oldest(oldest, source, time));
+    }
+
+    /// Returns the held data of `sources` that waits for a failing tenant on another node.
+    pub fn waiting_tenants(&self, sources: &HashSet<u64>) -> Vec<TenantBound> {
+        let holds = sources.iter().filter_map(|&source| Some((source, self.holds.sources.get(&source)?)));
+        let bounds = holds.flat_map(|(source, hold)| {
+            hold.oldest_of_limited_tenants().map(move |(tenant, time)| TenantBound { source, tenant, time })
+        });
+        bounds.collect()
     }
 
     /// Returns every source with undelivered data, or `None` until the log has been indexed.
@@ -251,7 +340,7 @@ impl<P: Payload> Queue<P> {
         let Some(hold) = self.holds.sources.get(&source) else { return };
         let outside_front = self.unread_times(source).chain(oldest_in_back).map(Release::UpTo);
         let release = outside_front.fold(hold.allowed(), Release::min);
-        let has_ended = release == Release::All && !hold.has_parked();
+        let has_ended = release == Release::All && !hold.awaits_peers() && !hold.has_parked();
 
         self.move_to_lane(source, release);
         if has_ended {

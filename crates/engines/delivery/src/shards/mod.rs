@@ -135,6 +135,9 @@ impl<R: Protocol> ShardContext<R> {
             }
         };
 
+        if response.is_throttled() {
+            self.main.record_throttled(request.first());
+        }
         self.queue.set_denied(response.is_denied());
         self.queue.record_response(&response, started.elapsed());
         (response, started.elapsed())

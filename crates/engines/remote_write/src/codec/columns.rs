@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 
 use super::stored_chunks::StoredChunks;
 use super::{DecompressionBudget, RecordContent, chunk_number, put_batch, put_chunk, put_envelope, read};
-use crate::batch::QueuedBatch;
+use crate::batch::{QueuedBatch, ordering_time};
 
 /// After its second copy, a chunk is repeated once in this many uses. That bounds the loss when corruption
 /// spans both copies, and adds a few percent to the size of the samples.
@@ -111,7 +111,7 @@ impl Codec for ColumnCodec {
             RecordContent::Batch(encoded) => Ok(Some(RecordHeader {
                 record: encoded.record,
                 source: encoded.source,
-                time: encoded.timestamp,
+                time: ordering_time(encoded.source, encoded.timestamp, &encoded.envelope),
                 rows: encoded.samples,
             })),
         }

@@ -173,12 +173,15 @@ async fn backlog_without_a_tenant_goes_to_the_default_tenant() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn peers_wait_for_a_throttled_tenant_for_a_limited_time() {
+async fn throttled_tenant_is_reported_separately() {
     let receiver = throttling("a");
     let (delivery, _) = start(config(route), &receiver);
     scrape_while_throttled(&delivery, &receiver).await;
     sleep(SECOND).await;
     let report = delivery.queue().report(&[1]);
+    assert_eq!((report.activity, report.oldest.len(), report.tenants.len()), (Activity::Delivering, 0, 1));
+
+    let report = report.without_tenants();
     assert_eq!((report.activity, report.oldest), (Activity::Stuck, vec![(1, NOW)]));
     assert_eq!(delivery.queue().report(&[2]).activity, Activity::Delivering);
 }

@@ -37,7 +37,10 @@ impl Lag {
         if self.backlogs.len() == CHECKS {
             self.backlogs.pop_front();
         }
-        self.backlogs.push_back(status.pending_samples as u64 + status.disk_samples);
+
+        // The backlog of a failing tenant grows on any node.
+        let backlog = status.pending_samples as u64 + status.disk_samples;
+        self.backlogs.push_back(backlog.saturating_sub(status.partitioned_samples));
 
         // Scrapes and requests make the backlog fluctuate, so all later checks must exceed all earlier ones.
         let highest_earlier = self.backlogs.iter().take(CHECKS / 2).max();
@@ -91,6 +94,15 @@ mod tests {
         assert!(!is_lagging(0..50, None), "the responses are prompt");
         assert!(!is_lagging((0..50).rev(), slow), "the endpoint catches up");
         assert!(!is_lagging((0..50).map(|check| check % 4), slow), "the endpoint keeps up");
+
+        let mut lag = Lag::default();
+        let of_one_tenant = |rows| Status {
+            disk_samples: rows,
+            partitioned_samples: rows,
+            slow_at: slow,
+            ..Status::default()
+        };
+        assert!(!(0..50).any(|rows| lag.check(&of_one_tenant(rows))), "only a failing tenant is behind");
 
         tokio::time::advance(SLOW_WINDOW).await;
         assert!(!is_lagging(0..50, slow), "the responses are prompt again");

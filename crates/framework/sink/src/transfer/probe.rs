@@ -236,7 +236,9 @@ impl<P: Payload> Registered<P> {
             Some(FailureKind::Denied) if !lacks_metadata => PeerState::Fails,
             _ if is_unused => PeerState::Unused,
             Some(FailureKind::Throttled) => PeerState::Blocked,
-            _ if activity == Activity::Failing => PeerState::Blocked,
+            _ if activity == Activity::Failing || queue.is_accepted_partition_throttled() => {
+                PeerState::Blocked
+            }
             _ if activity != Activity::Delivering || has_failed_lately => PeerState::Works,
             _ if was_slow_lately => PeerState::Delivers,
             _ => PeerState::DeliversPromptly,

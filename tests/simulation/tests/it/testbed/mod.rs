@@ -1,6 +1,7 @@
 //! A cluster in one runtime, on which the driver of `loadtest` performs its schedules.
 
 mod config;
+pub mod counters;
 mod discovery;
 #[cfg(unix)]
 pub mod lockstep;
@@ -67,6 +68,8 @@ pub struct Options {
     pub traces: bool,
     /// Whether the nodes run the configuration of [`stored::StoredSeries`] instead, and write there.
     pub stored: bool,
+    /// Whether the nodes run the pipeline of [`pushes`] instead, and write to its database.
+    pub pushes: bool,
     pub crash: Crash,
     pub denial: Denial,
     pub slow_link: SlowLink,
@@ -98,6 +101,7 @@ impl Default for Options {
             traffic: false,
             traces: false,
             stored: false,
+            pushes: false,
             crash: Crash::Process,
             denial: Denial::Status(401),
             slow_link: SlowLink::Distant,
@@ -158,6 +162,7 @@ impl SimulatedCluster {
             },
             aggregate_receiver: aggregates.as_ref().map(|check| Endpoint::new(check.handler())),
             traces: traces::Traces::default(),
+            pushes: pushes::Pushes::default(),
             faults: Mutex::default(),
         });
 
@@ -186,6 +191,21 @@ impl SimulatedCluster {
 
     pub fn traces(&self) -> &traces::Traces {
         &self.surroundings.traces
+    }
+
+    pub fn pushes(&self) -> &pushes::Pushes {
+        &self.surroundings.pushes
+    }
+
+    /// Holds back all traffic of a node, as a pause of its process does. Its timers keep running.
+    pub async fn freeze(&self, node: NodeNumber, length: Duration) {
+        let address = self.pods.get_or_create(node);
+        *self.pushes().frozen.lock() = Some(node);
+        self.network.stall(address);
+
+        sleep(length).await;
+        self.network.resume(address);
+        *self.pushes().frozen.lock() = None;
     }
 
     /// Returns the sum of a counter over the running nodes.
@@ -261,6 +281,9 @@ impl SimulatedCluster {
     }
 
     fn config(&self) -> String {
+        if self.surroundings.options.pushes {
+            return self.pushes().config.lock().clone();
+        }
         if self.surroundings.options.traces {
             return self.traces().config.lock().clone();
         }

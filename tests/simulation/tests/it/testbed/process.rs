@@ -16,13 +16,14 @@ use tokio::runtime::Handle;
 
 use super::discovery::Discovery;
 use super::surroundings::Uplink;
-use super::{pushes, targets, traces};
+use super::{counters, pushes, targets, traces};
 
 static FAMILIES: &[&[Registration]] =
     &[prometheus_components::COMPONENTS, otelcol_components::COMPONENTS, MOCKS];
 static MOCKS: &[Registration] = &[
     Registration::of::<Discovery>(Replicas::Local),
-    Registration::of::<pushes::Source>(Replicas::Local),
+    Registration::of::<counters::Source>(Replicas::Local),
+    Registration::of::<pushes::Receiver>(Replicas::Local),
     Registration::of::<traces::Exporter>(Replicas::Local),
     Registration::of::<traces::Receiver>(Replicas::Local),
 ];

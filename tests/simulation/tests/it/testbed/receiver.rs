@@ -40,7 +40,11 @@ impl Transport for Uplink {
             let body = body.collect().await.unwrap().to_bytes();
 
             self.check_connection(&head.uri).await?;
-            let response = self.respond(&head.uri, &body).await;
+            let response = if self.surroundings.options.pushes && self.denial(&head.uri).is_none() {
+                self.surroundings.pushes.store(self.node, &head, &body).await
+            } else {
+                self.respond(&head.uri, &body).await
+            };
 
             sleep(if self.surroundings.has(Fault::SlowLinks) { SLOW_LATENCY } else { LATENCY }).await;
             Ok(response.map(|text| Bytes::from(text).into()))

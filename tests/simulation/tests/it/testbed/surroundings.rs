@@ -12,6 +12,7 @@ use rig::chaos::{Fault, NodeNumber};
 use rig::history::DiscoveryUpdate;
 
 use super::Options;
+use super::pushes::Pushes;
 use super::traces::Traces;
 
 /// Everything outside the cluster.
@@ -26,6 +27,7 @@ pub struct Surroundings {
     pub receiver: Endpoint,
     pub aggregate_receiver: Option<Endpoint>,
     pub traces: Traces,
+    pub pushes: Pushes,
     pub faults: Mutex<Vec<Fault>>,
 }
 

@@ -4,7 +4,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_secret};
 
 /// The number of routing keys, and so the maximum number of sample batches per request. It fits a 64-bit
 /// progress mask, and covers the default maximum of 50 shards in `prometheus.remote_write`.
-pub(super) const SOURCES: usize = 64;
+pub(super) const SOURCES: usize = remote_write::RECEIVED_SOURCES as usize;
 
 /// The routing key of batches of a source.
 pub(super) fn routing_key(source: u8) -> u64 {

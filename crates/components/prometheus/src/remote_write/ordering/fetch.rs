@@ -37,6 +37,7 @@ async fn fetch_backlog(peers: &PeerClient, peer: &Peer, witness: &Mutex<Witness>
         sources: Vec::new(),
         list_backlog: true,
         known_absent: None,
+        requester: None,
     };
     let Ok(Reply::Oldest(response)) = peers.request(&peer.name, &request).await else { return };
 

@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cluster::{Body, Json, Malformed, PeerCall};
-use remote_write::{Activity, BacklogReport};
+use remote_write::{Activity, BacklogReport, TenantBound, TenantHash};
 use serde::{Deserialize, Serialize};
 
 /// Exchanges the backlogs of a component's endpoints.
@@ -38,6 +38,9 @@ pub(super) enum Request {
         /// Requests the backlogs of all absent nodes except these.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         known_absent: Option<Vec<String>>,
+        /// Without it, the response counts the samples of all tenants together.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        requester: Option<Requester>,
     },
     /// Requests the list of those of these sources that wait for other nodes.
     Waiting {
@@ -94,6 +97,15 @@ pub(super) struct Address {
     pub keys: Vec<[u64; 3]>,
 }
 
+/// Where the requesting endpoint writes to.
+#[derive(Clone, Copy, Debug, Deserialize, Serialize)]
+pub(super) struct Requester {
+    /// See [`Response::destination`].
+    pub destination: u64,
+    /// See [`PushGroup`](crate::remote_write::forwarding::PushGroup).
+    pub push_group: Option<u64>,
+}
+
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct Response {
     delivering: bool,
@@ -101,6 +113,9 @@ pub(super) struct Response {
     stuck: bool,
     /// Sources with the time of their oldest undelivered sample, in milliseconds since the epoch.
     oldest: Vec<(u64, i64)>,
+    /// The same for the samples of failing tenants, which `oldest` then omits.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    tenants: Vec<(u64, TenantHash, i64)>,
     /// Set once a leaving node has transferred all of those samples.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub emptied_ms_ago: Option<u64>,
@@ -140,6 +155,7 @@ impl Response {
             failing: report.activity == Activity::Failing,
             stuck: report.activity == Activity::Stuck,
             oldest: report.oldest,
+            tenants: report.tenants.iter().map(|bound| (bound.source, bound.tenant, bound.time)).collect(),
             absent: absent.into_iter().map(|(name, ago)| (name, ago.as_millis() as u64)).collect(),
         }
     }
@@ -149,6 +165,7 @@ impl Response {
     pub(super) fn omit_transferred(&mut self, age: Duration) {
         if self.emptied_ms_ago.is_some_and(|ago| Duration::from_millis(ago) > age) {
             self.oldest.clear();
+            self.tenants.clear();
         }
     }
 
@@ -161,7 +178,16 @@ impl Response {
             (false, false) => Activity::Idle,
         };
         let absent = self.absent.into_iter().map(|(name, ago)| (name, Duration::from_millis(ago)));
-        (BacklogReport { activity, oldest: self.oldest }, absent.collect())
+        let tenants =
+            self.tenants.into_iter().map(|(source, tenant, time)| TenantBound { source, tenant, time });
+
+        let report = BacklogReport {
+            activity,
+            oldest: self.oldest,
+            tenants: tenants.collect(),
+            ..BacklogReport::default()
+        };
+        (report, absent.collect())
     }
 }
 
@@ -197,8 +223,13 @@ mod tests {
     #[test]
     fn wire_format_is_stable_and_extensible() {
         let address = Address { endpoint: "e".to_owned(), keys: vec![[1, 2, 3]] };
-        let request =
-            Request::Oldest { address, sources: vec![u64::MAX], list_backlog: false, known_absent: None };
+        let request = Request::Oldest {
+            address,
+            sources: vec![u64::MAX],
+            list_backlog: false,
+            known_absent: None,
+            requester: None,
+        };
         let encoded = Json::<Request>::encode(&request).unwrap();
         assert!(Json::<Request>::decode(encoded.clone()).is_ok());
         assert_eq!(
@@ -208,7 +239,7 @@ mod tests {
         let body = r#"{"delivering":false,"failing":true,"stuck":false,"oldest":[[7,-1]],
             "absent":[["a",1500]],"destination":3,"later":1}"#;
         let (report, absent) = response(body).into_parts();
-        assert_eq!(report, BacklogReport { activity: Activity::Failing, oldest: vec![(7, -1)] });
+        assert_eq!((report.activity, report.oldest), (Activity::Failing, vec![(7, -1)]));
         assert_eq!(absent, [("a".to_owned(), Duration::from_millis(1500))]);
     }
 }

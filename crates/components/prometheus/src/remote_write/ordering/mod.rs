@@ -20,7 +20,8 @@ use cluster::{Backlogs, Cluster, Peer, PeerError, QueueId, Rejection, State};
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
 use remote_write::{
-    Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, QueuedBatch,
+    Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, Payload as _,
+    QueuedBatch,
 };
 use scrape::TargetRegistry;
 use sink::{EndpointKey, Impairment};
@@ -30,9 +31,10 @@ use tokio::time::{Instant, sleep, timeout};
 use tracing::Instrument as _;
 
 use super::destination::Destination;
+use super::forwarding::PushGroup;
 use absent::AbsentNodes;
 use flags::{BacklogFlags, FlaggingAdapter, Origin};
-use messages::{Address, OrderingCall, Reply, Request, Response};
+use messages::{Address, OrderingCall, Reply, Request, Requester, Response};
 use rounds::OrderingTask;
 use witness::Witness;
 
@@ -131,9 +133,11 @@ impl PeerClient {
     }
 }
 
-/// The endpoints by name. The request handler owns them, so they outlive the component as the process exits.
-#[derive(Default)]
-struct Endpoints(Mutex<HashMap<String, Arc<BacklogReporter>>>);
+/// The endpoints of a component. The request handler owns them, so they outlive it as the process exits.
+struct Endpoints {
+    by_name: Mutex<HashMap<String, Arc<BacklogReporter>>>,
+    push_group: PushGroup,
+}
 
 /// The backlog state that one endpoint reports to peers.
 struct BacklogReporter {
@@ -159,8 +163,14 @@ enum BacklogSource {
 
 impl SampleOrdering {
     /// Starts responding to peers for the component `id`.
-    pub(super) fn new(cluster: Cluster, id: &str, wait: BacklogWait, targets: TargetRegistry) -> Self {
-        let endpoints = Arc::new(Endpoints::default());
+    pub(super) fn new(
+        cluster: Cluster,
+        id: &str,
+        wait: BacklogWait,
+        targets: TargetRegistry,
+        push_group: PushGroup,
+    ) -> Self {
+        let endpoints = Arc::new(Endpoints { by_name: Mutex::default(), push_group });
         let handler_endpoints = endpoints.clone();
 
         // A report scans the queue, which is too much work for the thread that sends heartbeats.
@@ -193,7 +203,7 @@ impl SampleOrdering {
         directory: &Path,
     ) -> OrderingRegistration {
         let queue = delivery.queue();
-        let mut endpoints = self.endpoints.0.lock();
+        let mut endpoints = self.endpoints.by_name.lock();
         endpoints.retain(|_, reporter| reporter.is_reporting());
 
         // The disk queue lacks the targets that were acquired and have not been scraped yet. A new URL
@@ -264,7 +274,7 @@ fn is_within_limit(sources: &impl AsRef<[u64]>) -> bool {
 
 impl Endpoints {
     fn select(&self, filter: fn(&BacklogReporter) -> bool) -> Vec<(String, Arc<BacklogReporter>)> {
-        let endpoints = self.0.lock();
+        let endpoints = self.by_name.lock();
         let selected = endpoints.iter().filter(|(_, reporter)| filter(reporter));
         selected.map(|(name, reporter)| (name.clone(), reporter.clone())).collect()
     }
@@ -300,9 +310,15 @@ impl Endpoints {
             {
                 Err("the request has too many sources".into())
             }
-            Request::Oldest { address, sources, list_backlog, known_absent } => {
+            Request::Oldest { address, mut sources, list_backlog, known_absent, requester } => {
                 let reporter = self.find(&address)?;
-                let mut response = reporter.report(sources);
+
+                // All groups use the same sources for their pushed samples.
+                if requester.is_some_and(|requester| requester.push_group != *self.push_group.lock()) {
+                    sources.retain(|source| !QueuedBatch::is_pushed(*source));
+                }
+
+                let mut response = reporter.report(sources, requester);
                 if list_backlog {
                     response.backlog_sources =
                         reporter.backlog_sources().map(|sources| reporter.concerning_peers(sources));
@@ -372,7 +388,7 @@ impl BacklogReporter {
         (members, absent.list(now))
     }
 
-    fn report(&self, mut sources: Vec<u64>) -> Response {
+    fn report(&self, mut sources: Vec<u64>, requester: Option<Requester>) -> Response {
         let backlog = self.backlog.lock().clone();
         let report = match backlog {
             BacklogSource::Live(queue, peers) => {
@@ -384,8 +400,10 @@ impl BacklogReporter {
             }
             BacklogSource::Stopped { report, .. } => {
                 sources.sort_unstable();
-                let oldest = report.oldest.iter().filter(|(source, _)| sources.binary_search(source).is_ok());
-                BacklogReport { activity: report.activity, oldest: oldest.copied().collect() }
+                let mut report = BacklogReport::clone(&report);
+                report.oldest.retain(|(source, _)| sources.binary_search(source).is_ok());
+                report.tenants.retain(|bound| sources.binary_search(&bound.source).is_ok());
+                report
             }
         };
 
@@ -393,6 +411,11 @@ impl BacklogReporter {
         if let Some(impairment) = impairment.filter(|_| !report.oldest.is_empty()) {
             impairment.record_awaited();
         }
+
+        // A tenant that fails at this destination may work at another one.
+        let has_same_tenants =
+            requester.is_some_and(|requester| requester.destination == self.destination.hash);
+        let report = if has_same_tenants { report } else { report.without_tenants() };
 
         let absent = self.absent.lock();
         let mut response = Response::new(report, absent.list(Instant::now()), self.destination.hash);

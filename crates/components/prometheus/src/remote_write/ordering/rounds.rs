@@ -13,7 +13,7 @@ use remote_write::{Activity, Coordinator, Decision, Delivery, EndpointQueue, Pee
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::messages::{Reply, Request};
+use super::messages::{Reply, Request, Requester};
 use super::{BacklogReporter, PeerClient, absent, handover};
 
 /// The interval between rounds while the limits advance. It doubles up to [`MAX_INTERVAL`] while they do not.
@@ -225,6 +225,10 @@ impl OrderingTask {
             sources: round.sources.clone(),
             list_backlog: false,
             known_absent: Some(self.reporter.witness.lock().listed_nodes()),
+            requester: Some(Requester {
+                destination: self.reporter.destination.hash,
+                push_group: *self.peers.endpoints.push_group.lock(),
+            }),
         };
         let others = || members.iter().filter(|member| !member.is_self);
         let names: Vec<&str> = others().map(|peer| peer.name.as_str()).collect();
@@ -296,7 +300,24 @@ impl OrderingTask {
                 states.entry(name).or_insert(PeerState::Missing(ago, sources));
             }
         }
+        self.await_lost_pushes(round, &mut states);
         Reports { states, is_own_destination_failing }
+    }
+
+    /// Makes pushed sources wait for a lost node even if it was not behind. If it was only paused or restarts,
+    /// it sends what it has acknowledged in its last seconds, and until it has rejoined.
+    fn await_lost_pushes(&self, round: &Round, states: &mut BTreeMap<String, PeerState>) {
+        if round.pushed.is_empty() {
+            return;
+        }
+
+        // The coordinator ends the wait earlier, and reports that.
+        for node in self.peers.cluster.lost_nodes().into_iter().filter(|node| node.ago < self.wait) {
+            let missing = PeerState::Missing(node.silent_for, Some(Vec::new()));
+            if let PeerState::Missing(_, Some(sources)) = states.entry(node.name).or_insert(missing) {
+                sources.extend(round.pushed.iter().map(|pushes| pushes.source));
+            }
+        }
     }
 
     /// Exempts targets that peers have handed over from the wait for absent nodes that have no list.

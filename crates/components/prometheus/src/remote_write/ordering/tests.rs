@@ -101,7 +101,8 @@ impl TestCluster {
         let cluster = self.start_cluster(number, peers);
         let link = MockLink { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
         let targets = TargetRegistry::default();
-        let ordering = SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait), targets);
+        let ordering =
+            SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait), targets, PushGroup::default());
         let (delivery, registration) = self.endpoint(number, &ordering, &link);
         cluster.set_discovering(self.is_discovering);
         cluster.participate();
