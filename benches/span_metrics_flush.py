@@ -26,7 +26,7 @@ def configuration(address: Address, flush_seconds: int) -> str:
     text = EXAMPLE.read_text()
     text = text[text.index("otelcol.receiver.otlp") :].replace("grpc { }", "")
     text = text.replace("http { }", f'http {{ endpoint = "{address}" }}')
-    return text.replace('metrics_flush_interval = "10s"', f'metrics_flush_interval = "{flush_seconds}s"')
+    return text.replace("metrics_expiration", f'metrics_flush_interval = "{flush_seconds}s"\nmetrics_expiration')
 
 
 def send_spans(address: Address, series: int) -> None:

@@ -37,8 +37,8 @@ def example(traces: Address, write_url: str) -> str:
     replacements = {
         "grpc { }": "",
         "http { }": 'http {\n\t\tendpoint = sys.env("OTLP_ADDRESS")\n\t}',
-        # All nodes run on one host.
-        "constants.hostname": 'sys.env("POD_NAME")',
+        'spanmetrics "default" {': 'spanmetrics "default" {\n\tmetrics_flush_interval = "10s"',
+        'servicegraph "default" {': 'servicegraph "default" {\n\tmetrics_flush_interval = "10s"',
         'sys.env("TRACES_URL")': f'"http://{traces}"',
         'sys.env("REMOTE_WRITE_URL")': f'"{write_url}"',
     }

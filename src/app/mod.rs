@@ -61,8 +61,7 @@ pub fn run(options: Options) -> Result<ExitCode> {
     let source = options.flags.conversion.read_source(&options.config)?;
     let validation = runtime::validate(&source, registry::families(), options.flags.stability_level, VERSION);
     if validation.diagnostics.has_errors() {
-        let review = registry::review(options.flags.conversion.deployment());
-        let diagnostics = review(validation.diagnostics, &validation.sources);
+        let diagnostics = config_lint::review(validation.diagnostics, &validation.sources);
         print_stderr(diagnostics.render(&validation.sources, use_color()));
         print_stderr(format_args!("Error: {LOAD_FAILURE}"));
         return Ok(ExitCode::FAILURE);
@@ -387,7 +386,7 @@ impl App {
             data: self.data.clone(),
             on_logging: Arc::new(move |config| logging.apply(&config)),
         })?
-        .with_review(registry::review(flags.conversion.deployment()));
+        .with_review(config_lint::review);
         let _ = controller_cell.set(controller.clone()); // only set here
         Ok(controller)
     }

@@ -86,8 +86,7 @@ fn validate_config(config: &Path, conversion: &ConversionFlags, stability: Stabi
         Ok(source) => {
             let Findings { diagnostics, sources } =
                 runtime::validate(&source, registry::families(), stability, super::VERSION);
-            let review = registry::review(conversion.deployment());
-            Findings { diagnostics: source.relocate(review(diagnostics, &sources)), sources }
+            Findings { diagnostics: source.relocate(config_lint::review(diagnostics, &sources)), sources }
         }
         // The error already names the file.
         Err(error) => {

@@ -10,7 +10,6 @@ pub mod schema;
 use std::sync::LazyLock;
 
 use component::{Registration, Replicas};
-use config_lint::{Deployment, Environment};
 
 /// Returns all families. The list is built at run time: for a constant or static, the compiler would copy the
 /// lists into this crate and compile every component a second time.
@@ -54,23 +53,6 @@ pub fn all() -> Vec<&'static Registration> {
     let mut all: Vec<_> = registrations.filter(|registration| registration.name.contains('.')).collect();
     all.sort_by_key(|registration| registration.name);
     all
-}
-
-/// Returns the function that adds the lints for all families to the diagnostics of a configuration.
-pub fn review(deployment: Deployment) -> runtime::Review {
-    fn environment(deployment: Deployment) -> Environment {
-        Environment { families: families(), deployment }
-    }
-
-    // A `Review` is a function pointer, which cannot capture the deployment.
-    match deployment {
-        Deployment::Unknown => {
-            |diagnostics, sources| config_lint::review(diagnostics, sources, environment(Deployment::Unknown))
-        }
-        Deployment::Cluster => {
-            |diagnostics, sources| config_lint::review(diagnostics, sources, environment(Deployment::Cluster))
-        }
-    }
 }
 
 #[cfg(test)]

@@ -13,6 +13,8 @@ use crate::support::node::{counter, start_node_in_dir};
 use crate::support::{Prometheus, TIMEOUT, free_port, wait_until};
 
 const EXAMPLE: &str = include_str!("../../examples/traces/cluster.alloy");
+/// The example of release 1.3.0, which gives each node a label and adds up the nodes.
+const RELEASED_EXAMPLE: &str = include_str!("../released/dc99141f-traces.alloy");
 /// The traces of each round. Those with an even number have an error.
 const TRACES_PER_ROUND: u64 = 200;
 /// The metrics that must be exact, and how much each trace adds to them.
@@ -41,8 +43,8 @@ struct Node {
 }
 
 /// Returns the example without Kubernetes, for nodes on one host and a backend that reads JSON.
-fn local_example() -> String {
-    let (_, pushes) = EXAMPLE.split_once("otelcol.receiver.otlp").unwrap();
+fn local_example(example: &str) -> String {
+    let (_, pushes) = example.split_once("otelcol.receiver.otlp").unwrap();
 
     format!("otelcol.receiver.otlp{pushes}")
         .replace("grpc { }", "")
@@ -53,9 +55,9 @@ fn local_example() -> String {
 }
 
 impl Installation {
-    async fn start() -> Self {
+    async fn start(example: &str) -> Self {
         let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("config.alloy"), local_example()).unwrap();
+        std::fs::write(dir.path().join("config.alloy"), local_example(example)).unwrap();
 
         let prometheus = Prometheus::start(dir.path()).await;
         Self { dir, prometheus, backend: Server::start(|_| build_response(200, "")).await }
@@ -136,11 +138,11 @@ impl Node {
     }
 }
 
-/// Waits until the three clustered components of each node have all nodes in their ring.
-async fn wait_for_ring(nodes: &[&Node]) {
+/// Waits until the ring sizes of each node's components add up to `expected`.
+async fn wait_for_rings(nodes: &[&Node], expected: usize) {
     for node in nodes {
         wait_until("the rings have all nodes", TIMEOUT, async || {
-            counter(&node.address, "collector_otelcol_cluster_ring_nodes|").await as usize == 3 * nodes.len()
+            counter(&node.address, "collector_otelcol_cluster_ring_nodes|").await as usize == expected
         })
         .await;
     }
@@ -148,11 +150,26 @@ async fn wait_for_ring(nodes: &[&Node]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn example_keeps_traces_whole_and_totals_exact_while_a_node_is_replaced() {
-    let installation = Installation::start().await;
+    let flush = "\"default\" {\nmetrics_flush_interval = \"5s\"";
+    let example = EXAMPLE
+        .replace("spanmetrics \"default\" {", &format!("spanmetrics {flush}"))
+        .replace("servicegraph \"default\" {", &format!("servicegraph {flush}"));
+
+    verify_replacement_of_a_node(&example, 5 * 3).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn released_example_with_node_labels_keeps_its_totals_exact() {
+    // `spanmetrics` and its exporter are behind the node label, so each has a ring of one node.
+    verify_replacement_of_a_node(RELEASED_EXAMPLE, 4 * 3 + 2).await;
+}
+
+async fn verify_replacement_of_a_node(example: &str, ring_nodes: usize) {
+    let installation = Installation::start(example).await;
     let first = installation.start_node("first", None).await;
     let second = installation.start_node("second", Some(&first)).await;
     let leaving = installation.start_node("leaving", Some(&first)).await;
-    wait_for_ring(&[&first, &second, &leaving]).await;
+    wait_for_rings(&[&first, &second, &leaving], ring_nodes).await;
 
     // The traces of both rounds are open when their owner changes.
     leaving.send(0, Side::Client).await;

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use anyhow::{Result, bail};
 use clap::{ArgAction, Args, ValueEnum};
-use config_lint::Deployment;
 use convert::{Clustering, Format, Report, SourceFiles};
 use parking_lot::Mutex;
 use runtime::{Conversion, Source, SourceConverter};
@@ -39,9 +38,6 @@ pub struct ConversionFlags {
     /// Set `enabled` of a `clustering` block in each job of a file in another format
     #[arg(long, env = "COLLECTOR_CLUSTERING", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = go_bool, value_name = "BOOL")]
     clustering: Option<bool>,
-    /// Whether the node runs in a cluster. Validation copies it from the cluster's flags.
-    #[arg(skip)]
-    pub(super) is_cluster_member: bool,
 }
 
 impl ConversionFlags {
@@ -54,13 +50,6 @@ impl ConversionFlags {
             );
         }
         Ok(())
-    }
-
-    /// Returns the deployment that the lints assume. The remedies of their warnings about clusters do not apply
-    /// to a converted file.
-    pub fn deployment(&self) -> Deployment {
-        let is_converted = !matches!(self.source_format(), Ok(None));
-        if self.is_cluster_member && !is_converted { Deployment::Cluster } else { Deployment::Unknown }
     }
 
     const fn clustering(&self) -> Clustering {
@@ -217,7 +206,7 @@ mod tests {
     #[test]
     fn jobs_get_a_clustering_block_only_from_the_flag() {
         for clustering in [None, Some(true), Some(false)] {
-            let flags = ConversionFlags { clustering, is_cluster_member: true, ..prometheus_flags(false) };
+            let flags = ConversionFlags { clustering, ..prometheus_flags(false) };
             let converter = flags.converter(Path::new("prometheus.yml"), Format::Prometheus);
             let conversion = converter.convert("scrape_configs: [{job_name: a}]").unwrap();
 

@@ -229,7 +229,6 @@ impl RunFlags {
     /// A flag is invalid. The message has the flag, the reason and a remedy.
     pub fn validated(mut self) -> Result<Self> {
         self.cluster.unset_empty_values();
-        self.conversion.is_cluster_member = self.cluster.enabled;
         self.check().map(|()| self)
     }
 

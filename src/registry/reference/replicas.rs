@@ -33,36 +33,22 @@ fn behavior(replicas: Replicas) -> String {
             "The broker divides the messages among the nodes that have the same consumer group or subscription."
         }
         Replicas::Leader => "One node does the work, and another takes over if it fails.",
-        Replicas::Stateful(Related::Service) => {
-            "Each node counts the spans that it receives. A clustered `prometheus.aggregate` adds up the nodes' \
-             series, or `otelcol.exporter.loadbalancing` sends each service to one node."
-        }
-        Replicas::Stateful(related) => return routing(related),
         Replicas::Routed(related) => {
-            let (data, _) = related_data(related);
+            let data = related_data(related);
             return format!("The nodes forward all {data} to one of them, unless `clustering` is disabled.");
         }
     };
     text.to_owned()
 }
 
-/// Returns the related data, and the `routing_key` of `otelcol.exporter.loadbalancing` for it.
-fn related_data(related: Related) -> (&'static str, &'static str) {
+fn related_data(related: Related) -> &'static str {
     match related {
-        Related::Trace => ("spans of a trace", "traceID"),
-        Related::Service => ("spans of a service", "service"),
-        Related::Host => ("spans of a host", "attributes"),
-        Related::Series => ("points of a series", "streamID"),
+        Related::Trace => "spans of a trace",
+        Related::Instance => "spans of an instance",
+        Related::Host => "reports of a host",
+        Related::Series => "points of a series",
+        Related::Job => "`target_info` of a resource, and all points of a job without instances,",
     }
-}
-
-fn routing(related: Related) -> String {
-    let (data, key) = related_data(related);
-
-    format!(
-        "All {data} must reach the same node. `otelcol.exporter.loadbalancing` ensures that with \
-         `routing_key = \"{key}\"`."
-    )
 }
 
 /// Returns a sentence, after a space, that states when the nodes have different inputs.
@@ -106,7 +92,6 @@ mod tests {
             Replicas::Brokered => 3,
             Replicas::Leader => 4,
             Replicas::Routed(_) => 5,
-            Replicas::Stateful(_) => 6,
             Replicas::Local => 8,
         }
     }

@@ -57,14 +57,16 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Authentication<auth::sigv4::SigV4>>(Replicas::Local),
     Registration::of::<beyla::Beyla>(Replicas::Local),
     Registration::of::<TransformComponent<connector::count::Count>>(Replicas::Local),
-    Registration::of::<TransformComponent<connector::host_info::HostInfo>>(Replicas::Stateful(Related::Host)),
+    Registration::of::<TransformComponent<Clustered<connector::host_info::HostInfo>>>(Replicas::Routed(
+        Related::Host,
+    )),
     Registration::of::<TransformComponent<Clustered<connector::servicegraph::ServiceGraph>>>(
         Replicas::Routed(Related::Trace),
     ),
     Registration::of::<TransformComponent<connector::signaltometrics::SignalToMetrics>>(Replicas::Local),
     Registration::of::<TransformComponent<connector::spanlogs::SpanLogs>>(Replicas::Local),
-    Registration::of::<TransformComponent<connector::spanmetrics::SpanMetrics>>(Replicas::Stateful(
-        Related::Service,
+    Registration::of::<TransformComponent<Clustered<connector::spanmetrics::SpanMetrics>>>(Replicas::Routed(
+        Related::Instance,
     )),
     Registration::of::<WriterComponent<exporter::ExportWriter<exporter::awss3::S3>>>(Replicas::Local),
     Registration::of::<TransformComponent<exporter::debug::Debug>>(Replicas::Local),
@@ -74,7 +76,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<BridgeComponent<exporter::loki::Loki>>(Replicas::Local),
     Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlp::Grpc>>>(Replicas::Local),
     Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlphttp::Http>>>(Replicas::Local),
-    Registration::of::<BridgeComponent<exporter::prometheus::Prometheus>>(Replicas::Local),
+    Registration::of::<BridgeComponent<exporter::prometheus::Prometheus>>(Replicas::Routed(Related::Job)),
     Registration::of::<WriterComponent<exporter::syslog::Syslog>>(Replicas::Local),
     Registration::of::<PushComponent<extension::health_check::HealthCheck>>(Replicas::Local),
     Registration::of::<PushComponent<extension::jaeger_remote_sampling::RemoteSampling>>(Replicas::Local),

@@ -8,7 +8,7 @@ use proto::wire::Reader;
 use proto::write;
 
 use crate::value::{self, Value, length_delimited_fields};
-use crate::views::{MetricKind, NumberPoint, Temporality};
+use crate::views::{DataPoint, ExponentialPoint, MetricKind, NumberPoint, Temporality};
 
 /// Attributes, encoded as fields of a number data point. Equal attributes in the same order have equal bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -212,6 +212,15 @@ pub struct Buckets {
     counts: Vec<u64>,
 }
 
+impl Buckets {
+    fn add(&mut self, sum: f64, counts: &[u64]) {
+        self.sum += sum;
+        for (count, other) in self.counts.iter_mut().zip(counts) {
+            *count = count.saturating_add(*other);
+        }
+    }
+}
+
 impl Histogram {
     /// Creates an explicit-bucket histogram. The caller must pass the same `bounds` to later calls.
     #[must_use]
@@ -239,6 +248,31 @@ impl Histogram {
                 buckets.counts[at] = buckets.counts[at].saturating_add(count);
             }
             Self::Exponential(exponential) => exponential.observe(value, count),
+        }
+    }
+
+    /// Adds the observations of a histogram that was created with the same arguments.
+    pub fn merge(&mut self, other: &Self) {
+        match (self, other) {
+            (Self::Explicit(buckets), Self::Explicit(other)) => buckets.add(other.sum, &other.counts),
+            (Self::Exponential(exponential), Self::Exponential(other)) => exponential.merge(other),
+            _ => {}
+        }
+    }
+
+    /// Adds the observations of a point that [`Histogram::write`] has written. Returns `false` and changes
+    /// nothing if the point has another type or other bounds.
+    #[must_use]
+    pub fn add_point(&mut self, point: &DataPoint<'_>, bounds: &[f64]) -> bool {
+        match (self, point) {
+            (Self::Explicit(buckets), DataPoint::Histogram(point)) if point.explicit_bounds() == bounds => {
+                buckets.add(point.sum().unwrap_or(0.0), &point.bucket_counts());
+                true
+            }
+            (Self::Exponential(exponential), DataPoint::Exponential(point)) => {
+                Exponential::read(point).map(|other| exponential.merge(&other)).is_some()
+            }
+            _ => false,
         }
     }
 
@@ -326,23 +360,78 @@ struct Side {
 
 /// The highest scale in the specification.
 const MAX_SCALE: i32 = 20;
+/// A scale at which two buckets hold all finite values.
+const MIN_SCALE: i32 = -11;
 
 impl Exponential {
     fn observe(&mut self, value: f64, count: u64) {
         self.sum += value * count as f64;
-        let (min, max) = self.extremes.unwrap_or((value, value));
-        self.extremes = Some((min.min(value), max.max(value)));
+        self.widen_extremes((value, value));
         if value == 0.0 {
             self.zeros = self.zeros.saturating_add(count);
             return;
         }
-        let scale = self.scale.get_or_insert(MAX_SCALE);
-        let mut index = index(value.abs(), *scale);
-        let (side, other_side) = if value < 0.0 {
+        let scale = self.scale.unwrap_or(MAX_SCALE);
+        self.add(value < 0.0, index(value.abs(), scale), scale, count);
+    }
+
+    /// Returns `None` if the scale or a bucket index is out of range.
+    fn read(point: &ExponentialPoint<'_>) -> Option<Self> {
+        let side = |buckets: crate::views::Buckets<'_>| {
+            let counts = VecDeque::from(buckets.bucket_counts());
+            let offset = i32::try_from(buckets.offset()).ok()?;
+            offset.checked_add(i32::try_from(counts.len()).ok()?)?;
+            Some(Side { offset, counts })
+        };
+        let scale =
+            i32::try_from(point.scale()).ok().filter(|scale| (MIN_SCALE..=MAX_SCALE).contains(scale))?;
+
+        Some(Self {
+            max_size: usize::MAX,
+            scale: Some(scale),
+            sum: point.sum().unwrap_or(0.0),
+            extremes: point.min().zip(point.max()),
+            zeros: point.zero_count(),
+            positive: side(point.positive())?,
+            negative: side(point.negative())?,
+        })
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.sum += other.sum;
+        self.zeros = self.zeros.saturating_add(other.zeros);
+        if let Some(extremes) = other.extremes {
+            self.widen_extremes(extremes);
+        }
+
+        let scale = other.scale.unwrap_or(MAX_SCALE);
+        for (is_negative, side) in [(false, &other.positive), (true, &other.negative)] {
+            for (count, index) in side.counts.iter().zip(side.offset..).filter(|(count, _)| **count > 0) {
+                self.add(is_negative, index, scale, *count);
+            }
+        }
+    }
+
+    fn widen_extremes(&mut self, (low, high): (f64, f64)) {
+        let (min, max) = self.extremes.unwrap_or((low, high));
+        self.extremes = Some((min.min(low), max.max(high)));
+    }
+
+    /// Adds to the bucket that has this `index` at `index_scale`.
+    fn add(&mut self, is_negative: bool, index: i32, index_scale: i32, count: u64) {
+        let scale = self.scale.get_or_insert(index_scale);
+        let (side, other_side) = if is_negative {
             (&mut self.negative, &mut self.positive)
         } else {
             (&mut self.positive, &mut self.negative)
         };
+
+        while *scale > index_scale {
+            side.downscale();
+            other_side.downscale();
+            *scale -= 1;
+        }
+        let mut index = index >> (index_scale - *scale).min(31);
         while side.len_with(index) > self.max_size {
             side.downscale();
             other_side.downscale();
@@ -462,7 +551,41 @@ mod tests {
         }
     }
 
+    fn encoded(histogram: &Histogram, bounds: &[f64]) -> Vec<u8> {
+        let mut out = Vec::new();
+        histogram.write(&EncodedAttributes::default(), TimeRange { start: 1, end: 2 }, &[], bounds, &mut out);
+        length_delimited_fields(Reader::new(&out)).next().unwrap().1.to_vec()
+    }
+
+    #[test]
+    fn point_with_other_buckets_is_not_added() {
+        let point = encoded(&Histogram::explicit(&[1.0]), &[1.0]);
+        let point = DataPoint::new(MetricKind::Histogram, &point);
+
+        assert!(!Histogram::explicit(&[2.0]).add_point(&point, &[2.0]));
+        assert!(!Histogram::exponential(4).add_point(&point, &[]));
+    }
+
     proptest! {
+        #[test]
+        fn merged_histograms_equal_one_with_all_values(parts in prop::collection::vec(prop::collection::vec(0_u32..100_000, 0..20), 1..4), max_size in 2_usize..40) {
+            let bounds = [10.0, 1000.0];
+            for empty in [Histogram::explicit(&bounds), Histogram::exponential(max_size)] {
+                let [mut whole, mut merged, mut added] = [(); 3].map(|()| empty.clone());
+                for values in &parts {
+                    let mut part = empty.clone();
+                    for value in values {
+                        whole.observe(f64::from(*value), &bounds);
+                        part.observe(f64::from(*value), &bounds);
+                    }
+                    merged.merge(&part);
+                    prop_assert!(added.add_point(&DataPoint::new(part.shape(), &encoded(&part, &bounds)), &bounds));
+                }
+                prop_assert_eq!(encoded(&merged, &bounds), encoded(&whole, &bounds));
+                prop_assert_eq!(encoded(&added, &bounds), encoded(&whole, &bounds));
+            }
+        }
+
         #[test]
         fn exponential_histogram_counts_each_value_in_its_bucket(values in prop::collection::vec(1e-9_f64..1e9, 1..200), max_size in 2_usize..200) {
             let mut histogram = Exponential { max_size, ..Exponential::default() };

@@ -3,7 +3,7 @@
 use proto::wire::Reader;
 
 use crate::message::Message;
-use crate::telemetry::Telemetry;
+use crate::telemetry::{Part, Telemetry};
 use crate::value::{length_delimited_fields, text};
 use crate::views::{LogRecord, Metric, Resource, Scope, Span};
 
@@ -98,13 +98,18 @@ impl<'a> ScopeGroup<'a> {
     }
 }
 
+impl Part {
+    /// Iterates over the resources.
+    pub fn resources(&self) -> impl Iterator<Item = ResourceGroup<'_>> {
+        length_delimited_fields(Reader::new(&self.bytes))
+            .map(|(_, content)| ResourceGroup(Group::read(content)))
+    }
+}
+
 impl Telemetry {
     /// Iterates over the resources.
     pub fn resources(&self) -> impl Iterator<Item = ResourceGroup<'_>> {
-        let parts = self.parts().iter();
-        parts
-            .flat_map(|part| length_delimited_fields(Reader::new(&part.bytes)))
-            .map(|(_, content)| ResourceGroup(Group::read(content)))
+        self.parts().iter().flat_map(Part::resources)
     }
 
     /// Iterates over the scopes of all resources.

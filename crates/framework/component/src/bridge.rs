@@ -16,9 +16,6 @@ use crate::drop_trace;
 use crate::fanout::Fanout;
 use crate::receiver::Receiver;
 
-/// How often [`Bridge::tick`] is called.
-const TICK: Duration = Duration::from_secs(30);
-
 /// A converter between two signals. Each set of arguments gets a new instance.
 pub trait Bridge: Sized + Send + Sync + 'static {
     /// The component name used in configurations.
@@ -27,6 +24,8 @@ pub trait Bridge: Sized + Send + Sync + 'static {
     const STABILITY: Stability = Stability::GenerallyAvailable;
     /// See [`Consume::copy_cost`].
     const COPY_COST: CopyCost = CopyCost { label_copies: 0, series_bytes: 0 };
+    /// How often [`Bridge::tick`] is called.
+    const TICK: Duration = Duration::from_secs(30);
     /// The input signal.
     type From: Signal;
     /// The output signal.
@@ -42,6 +41,12 @@ pub trait Bridge: Sized + Send + Sync + 'static {
     /// Fails if the arguments are unusable. On an update, the previous arguments stay in effect.
     fn new(arguments: &Self::Arguments, setup: &Setup) -> Result<Self, BuildError>;
 
+    /// Takes over the state of the instance that this one replaces after a change of the arguments.
+    fn inherit(&mut self, _previous: &Self) {}
+
+    /// Called when this instance starts to receive the component's input.
+    fn activate(&self, _next: &Fanout<Self::To>) {}
+
     /// Returns the downstream receivers.
     fn outputs(arguments: &Self::Arguments) -> Vec<Receiver<Self::To>>;
 
@@ -56,6 +61,15 @@ pub trait Bridge: Sized + Send + Sync + 'static {
 
     /// Called periodically, for example to evict cache entries.
     fn tick(&self) {}
+
+    /// Reports the converter's own gates and routes. See [`Consume::walk`].
+    fn walk(&self, _visitor: &mut dyn Visitor) {}
+
+    /// Forwards or hands over the data that the converter holds. The senders have stopped, and the outputs
+    /// still run.
+    fn stop(&self) -> impl Future<Output = ()> + Send {
+        async {}
+    }
 }
 
 /// Adapts a `Bridge` to the `Component` trait.
@@ -79,6 +93,10 @@ impl<B: Bridge> Stage<B> {
         let (bridge, id) = (B::new(arguments, setup)?, setup.id().into());
         Ok(Self { bridge, next, dropped: DropRecorder::new(setup), id, warned: AtomicBool::new(false) })
     }
+
+    fn activate(&self) {
+        self.bridge.activate(&self.next);
+    }
 }
 
 impl<B: Bridge> Component for BridgeComponent<B> {
@@ -97,7 +115,9 @@ impl<B: Bridge> Component for BridgeComponent<B> {
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         context.health().healthy("converting");
-        let mut ticks = tokio::time::interval(TICK);
+        self.stage.load().activate();
+        let mut ticks = tokio::time::interval(B::TICK);
+        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             let event = tokio::select! {
                 event = context.next() => event,
@@ -107,9 +127,11 @@ impl<B: Bridge> Component for BridgeComponent<B> {
                 }
             };
             match event {
-                Event::Update(arguments) => match Stage::new(&arguments, context.setup()) {
-                    Ok(stage) => {
+                Event::Update(arguments) => match Stage::<B>::new(&arguments, context.setup()) {
+                    Ok(mut stage) => {
+                        stage.bridge.inherit(&self.stage.load().bridge);
                         self.stage.store(Arc::new(stage));
+                        self.stage.load().activate();
                         context.health().healthy("converting");
                     }
                     Err(error) => context.health().reject_update(error),
@@ -119,6 +141,8 @@ impl<B: Bridge> Component for BridgeComponent<B> {
             }
         }
         self.receiver.close();
+        let stage = self.stage.load_full();
+        stage.bridge.stop().await;
         Ok(())
     }
 }
@@ -147,7 +171,9 @@ impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
 
     fn walk(&self, kind: <B::From as Signal>::Kind, visitor: &mut dyn Visitor) {
         if let Some(kind) = B::output_kind(kind) {
-            self.0.load().next.walk(kind, visitor);
+            let stage = self.0.load();
+            stage.bridge.walk(visitor);
+            stage.next.walk(kind, visitor);
         }
     }
 

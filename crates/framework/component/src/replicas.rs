@@ -16,9 +16,7 @@ pub enum Replicas {
     Brokered,
     /// One node does the work, without a setting.
     Leader,
-    /// The result is correct only if all related data reaches the same node.
-    Stateful(Related),
-    /// Like [`Replicas::Stateful`], but the nodes forward related data to one owner.
+    /// The result needs related data on one node, so the nodes forward that to one owner.
     Routed(Related),
 }
 
@@ -26,7 +24,7 @@ impl Replicas {
     /// Whether nodes with equal [footprints](crate::Footprint) can share the component's work.
     #[must_use]
     pub const fn can_share(self) -> bool {
-        matches!(self, Self::Clustered(_) | Self::Combined | Self::Stateful(_) | Self::Routed(_))
+        matches!(self, Self::Clustered(_) | Self::Combined | Self::Routed(_))
     }
 }
 
@@ -48,10 +46,12 @@ pub enum Input {
 pub enum Related {
     /// All spans of a trace.
     Trace,
-    /// All spans of a service.
-    Service,
-    /// All spans of a host.
+    /// All spans of an instance of a service.
+    Instance,
+    /// All reports of a host.
     Host,
     /// All points of a series.
     Series,
+    /// The resources of a job, and its points if they have no instance.
+    Job,
 }

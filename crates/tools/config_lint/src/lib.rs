@@ -1,12 +1,11 @@
 //! Advice that needs knowledge of specific components and of the habits that users bring from other agents.
 //!
 //! A lint warns about a literal or a connection that is valid but cannot do what it was written for. It is
-//! never an error, because configurations that load must keep loading. Lints read only the syntax tree and
-//! the registrations of the components, so they also apply inside modules and in an editor.
+//! never an error, because configurations that load must keep loading. Lints read only the syntax tree,
+//! so they also apply inside modules and in an editor.
 
 mod collectors;
 mod corrections;
-mod environment;
 mod expressions;
 mod foreign_names;
 mod relabel;
@@ -20,11 +19,9 @@ mod wiring;
 use syntax::ast::{Block, Body, Expr, File};
 use syntax::{Diagnostic, Diagnostics, Severity, Sources};
 
-pub use environment::{Deployment, Environment};
-
 /// Returns the `diagnostics` of a validation, extended by the advice for all of its `sources`.
 #[must_use]
-pub fn review(mut diagnostics: Diagnostics, sources: &Sources, environment: Environment) -> Diagnostics {
+pub fn review(mut diagnostics: Diagnostics, sources: &Sources) -> Diagnostics {
     let mut files = Vec::new();
     for (name, text) in sources.iter() {
         let (file, syntax_diagnostics) = syntax::parse(name, text);
@@ -34,28 +31,23 @@ pub fn review(mut diagnostics: Diagnostics, sources: &Sources, environment: Envi
         }
     }
 
-    review_wiring(diagnostics, &Vec::from_iter(&files), environment).redacted(sources)
+    review_wiring(diagnostics, &Vec::from_iter(&files)).redacted(sources)
 }
 
 /// Like [`review`], for one file without syntax errors, whose components its `neighbors` may use. The caller
 /// applies [`Diagnostics::redacted`].
 #[must_use]
-pub fn review_file(
-    diagnostics: Diagnostics,
-    file: &File,
-    neighbors: &[&File],
-    environment: Environment,
-) -> Diagnostics {
-    review_wiring(review_literals(diagnostics, file), &[neighbors, &[file]].concat(), environment)
+pub fn review_file(diagnostics: Diagnostics, file: &File, neighbors: &[&File]) -> Diagnostics {
+    review_wiring(review_literals(diagnostics, file), &[neighbors, &[file]].concat())
 }
 
-fn review_wiring(diagnostics: Diagnostics, files: &[&File], environment: Environment) -> Diagnostics {
+fn review_wiring(diagnostics: Diagnostics, files: &[&File]) -> Diagnostics {
     // A misspelled reference would also make its component look unused.
     if diagnostics.has_errors() {
         return diagnostics;
     }
 
-    let mut lints = wiring::lint(files, environment);
+    let mut lints = wiring::lint(files);
     lints.truncate(MAX_LINTS);
     lints.retain(|lint| !diagnostics.iter().any(|found| have_same_cause(lint, found)));
 

@@ -31,7 +31,7 @@ fn is_clustered_scrape(component: &Block) -> bool {
 }
 
 /// Whether a component enables clustering.
-pub(crate) fn is_clustered(component: &Block) -> bool {
+fn is_clustered(component: &Block) -> bool {
     let clustering = component.body.blocks().find(|block| block.full_name() == "clustering");
     let Some(enabled) = clustering.and_then(|block| block.body.attribute("enabled")) else { return false };
 
@@ -48,7 +48,7 @@ fn replica_value(component: &Block) -> Option<&Expr> {
 }
 
 /// Whether an expression contains the name or the address of the node that evaluates it.
-pub(crate) fn names_node(expr: &Expr) -> bool {
+fn names_node(expr: &Expr) -> bool {
     let is_node_variable = |name: &Expr| {
         name.string_literal().is_some_and(|name| {
             name == "HOSTNAME" || NODE_VARIABLE_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))

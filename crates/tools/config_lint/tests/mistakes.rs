@@ -6,14 +6,12 @@
 #![allow(clippy::unwrap_used)] // a panic fails the test
 
 mod pipelines;
-mod stateful;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 
 use component::Registration;
-use config_lint::{Deployment, Environment};
 use runtime::Source;
 use syntax::{Diagnostic, Diagnostics, Stability};
 
@@ -40,15 +38,11 @@ static FAMILIES: LazyLock<Vec<&[Registration]>> = LazyLock::new(|| {
     ]
 });
 
-fn environment() -> Environment {
-    Environment { families: &FAMILIES, deployment: Deployment::Unknown }
-}
-
 /// Returns what `collector validate` reports.
 fn diagnostics(text: &str) -> Vec<Diagnostic> {
     let source = Source::text("config.alloy", text);
     let findings = runtime::validate(&source, &FAMILIES, Stability::GenerallyAvailable, "");
-    let reviewed = config_lint::review(findings.diagnostics, &findings.sources, environment());
+    let reviewed = config_lint::review(findings.diagnostics, &findings.sources);
 
     // A case uses only some of its surroundings.
     let end = text.rfind(SURROUNDINGS.trim().lines().next().unwrap()).unwrap_or(text.len());
@@ -202,8 +196,8 @@ fn a_reference_in_another_file_counts() {
     let other = "prometheus.scrape \"b\" { forward_to = [prometheus.relabel.r.receiver] }";
     let [own, other] = [own, other].map(|text| syntax::parse("f", text).0);
 
-    assert_eq!(config_lint::review_file(Diagnostics::new(), &own, &[], environment()).len(), 1);
-    assert_eq!(config_lint::review_file(Diagnostics::new(), &own, &[&other], environment()).len(), 0);
+    assert_eq!(config_lint::review_file(Diagnostics::new(), &own, &[]).len(), 1);
+    assert_eq!(config_lint::review_file(Diagnostics::new(), &own, &[&other]).len(), 0);
 }
 
 #[test]
@@ -266,7 +260,7 @@ fn examples_of_the_repository_cause_no_warning() {
         let found = if path.starts_with(repository.join("crates/components")) {
             config_lint::lint(&file).into_iter().collect()
         } else {
-            config_lint::review_file(Diagnostics::new(), &file, &[], environment())
+            config_lint::review_file(Diagnostics::new(), &file, &[])
         };
         warnings.extend(found.iter().map(ToString::to_string));
     }

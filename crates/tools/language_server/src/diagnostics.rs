@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 
-use config_lint::{Deployment, Environment};
 use lsp_types::{CodeAction, CodeActionKind, DiagnosticSeverity, Range, Uri, WorkspaceEdit};
 use runtime::Isolation;
 use syntax::ast::File;
@@ -67,9 +66,7 @@ pub(crate) fn validate(
     if !parsed.has_syntax_errors {
         let sources = Sources::from_iter([(DOCUMENT_NAME, text.as_str())]);
         let neighbors: Vec<&File> = neighbors.iter().map(|neighbor| &neighbor.file).collect();
-        let environment = Environment { families: options.families, deployment: Deployment::Unknown };
-        diagnostics =
-            config_lint::review_file(diagnostics, &parsed.file, &neighbors, environment).redacted(&sources);
+        diagnostics = config_lint::review_file(diagnostics, &parsed.file, &neighbors).redacted(&sources);
     }
 
     // A warning without a location is about the whole configuration, such as its having no components. That

@@ -35,6 +35,11 @@ pub fn setup(env: &mut Installation) -> Result<()> {
     // The mock accepts only uncompressed JSON.
     let configuration = env
         .read("examples/traces/cluster.alloy")?
+        .replace("spanmetrics \"default\" {", "spanmetrics \"default\" {\n\tmetrics_flush_interval = \"10s\"")
+        .replace(
+            "servicegraph \"default\" {",
+            "servicegraph \"default\" {\n\tmetrics_flush_interval = \"10s\"",
+        )
         .replace("otelcol.exporter.otlp", "otelcol.exporter.otlphttp")
         .replace("\tclient {", "\tencoding = \"json\"\n\n\tclient {\n\t\tcompression = \"none\"");
     env.write("traces.alloy", &configuration)?;

@@ -1,7 +1,7 @@
 //! The state that the senders of a component share with its [`Driver`].
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -22,6 +22,7 @@ use super::header::Terms;
 use super::hold::Hold;
 use super::message::{self, MovedState as _, Record};
 use super::outbox::Outbox;
+use super::ownership::Router;
 use super::routes::Routes;
 
 /// Queued input may use the memory limit divided by this. With 1 GiB, that covers a pause of 30 s in an owner
@@ -254,6 +255,17 @@ impl<T: Routed> Shared<T> {
     }
 }
 
+impl<T: Routed> Router for Shared<T> {
+    fn routes(&self) -> Option<Arc<Routes>> {
+        (!self.disclosure.forbids_forwarding()).then(|| self.routes.load_full())
+    }
+
+    fn request_move(&self) {
+        self.has_foreign_state.store(true, Relaxed);
+        self.wake.notify_one();
+    }
+}
+
 /// The forwarding of one component, across reloads. Dropping it ends the driver.
 pub(super) struct Forwarder<T: Routed> {
     shared: Arc<Shared<T>>,
@@ -327,6 +339,10 @@ impl<T: Routed> Forwarder<T> {
     /// Returns whether the component must skip a tick, because its peers may still have data for it.
     pub fn defers_tick(&self) -> bool {
         self.shared.hold.lock().defers_tick()
+    }
+
+    pub fn router(&self) -> Weak<dyn Router> {
+        Arc::<Shared<T>>::downgrade(&self.shared)
     }
 
     /// Returns whether senders must wait for the peers.

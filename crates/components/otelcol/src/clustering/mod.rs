@@ -12,6 +12,7 @@ mod inbound;
 mod links;
 pub(crate) mod message;
 mod outbox;
+mod ownership;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -34,6 +35,7 @@ use crate::Consumer;
 use forwarder::{Forwarder, Instance};
 use header::Terms;
 use message::MovedState;
+pub(crate) use ownership::{MAX_START_DELAY, Owners, Ownership, SEND_DELAY};
 pub(crate) use routes::{RouteBy, RoutingKey};
 
 /// State stays on a node after this many moves, because the nodes evidently disagree about its owner.
@@ -69,6 +71,11 @@ pub(crate) trait Routed: Transform<Signal = Otlp> + Buffering<Otlp> {
     /// Returns the `clustering` block.
     fn clustering(arguments: &Self::Arguments) -> Option<&Clustering>;
 
+    /// Returns the view of the ring that a component needs if it generates series.
+    fn ownership(&self) -> Option<&Ownership> {
+        None
+    }
+
     /// Removes the state of the keys that another node owns, and returns what that node needs of it.
     fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<Self::Moved>;
 
@@ -95,6 +102,11 @@ pub(crate) struct Clustered<T: Routed> {
 }
 
 impl<T: Routed> Clustered<T> {
+    /// Returns the transform, whose input then bypasses the routing.
+    pub fn transform(&self) -> &T {
+        &self.transform
+    }
+
     fn active_forwarder(&self) -> Option<&Forwarder<T>> {
         self.forwarder.as_deref().filter(|_| self.terms.is_some())
     }
@@ -180,6 +192,9 @@ impl<T: Routed> Transform for Clustered<T> {
 
 impl<T: Routed> PeerInput<Otlp> for Clustered<T> {
     fn activate(&self, next: &Fanout<Otlp>) {
+        if let Some(ownership) = self.transform.ownership() {
+            ownership.follow(self.active_forwarder().map(Forwarder::router));
+        }
         if let Some(forwarder) = &self.forwarder {
             forwarder
                 .activate(Instance { transform: self.transform.clone(), next: next.clone() }, self.terms);
@@ -252,4 +267,5 @@ pub fn fuzz(records: &[u8]) {
     read::<crate::processor::deltatocumulative::DeltaToCumulative>(records);
     read::<crate::processor::interval::Interval>(records);
     read::<crate::connector::servicegraph::ServiceGraph>(records);
+    read::<crate::exporter::prometheus::Converter>(records);
 }

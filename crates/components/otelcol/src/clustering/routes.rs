@@ -3,12 +3,12 @@
 use cluster::ownership::Name;
 use cluster::ring::Ring;
 use otlp::{Kind, Part, RequestWriter, Resource, ResourceGroup, ScopeGroup, Span, Telemetry};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::identity::attributes_hash;
+use crate::identity::{IDENTIFYING, attributes_hash};
 
 /// The hash that selects an owner. All releases must compute the same.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct RoutingKey(u64);
 
 impl RoutingKey {
@@ -18,6 +18,19 @@ impl RoutingKey {
 
     pub fn of_resource(resource: &Resource<'_>) -> Self {
         Self(attributes_hash(resource.attributes()) as u64)
+    }
+
+    /// Returns the key of the resources that have the same `job` and `instance`. Only the attributes that
+    /// `is_included` accepts count.
+    pub fn of_instance(resource: &Resource<'_>, is_included: impl Fn(&str) -> bool) -> Self {
+        let values = IDENTIFYING.map(|name| resource.attributes().get(name).filter(|_| is_included(name)));
+        Self::of_names(
+            values.iter().map(|value| value.as_ref().map(|value| value.to_text()).unwrap_or_default()),
+        )
+    }
+
+    pub fn of_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
+        Self(names.into_iter().fold(0, |seed, name| xxh3_64_with_seed(name.as_ref().as_bytes(), seed)))
     }
 
     pub fn to_le_bytes(self) -> [u8; 8] {
@@ -36,6 +49,8 @@ pub(crate) enum RouteBy {
     Trace(fn(&Span<'_>) -> bool),
     /// The resource of a data point.
     Resource,
+    /// A key that the function derives from the resource. Resources without one stay on their node.
+    Key(Kind, fn(&Resource<'_>) -> Option<RoutingKey>),
 }
 
 impl RouteBy {
@@ -44,6 +59,16 @@ impl RouteBy {
         match self {
             Self::Trace(_) => Kind::Traces,
             Self::Resource => Kind::Metrics,
+            Self::Key(kind, _) => kind,
+        }
+    }
+
+    /// Returns the key of all items of a resource, if they have a common one.
+    fn key_of(self, resource: &Resource<'_>) -> Option<RoutingKey> {
+        match self {
+            Self::Trace(_) => None,
+            Self::Resource => Some(RoutingKey::of_resource(resource)),
+            Self::Key(_, key_of) => key_of(resource),
         }
     }
 }
@@ -86,6 +111,11 @@ impl Routes {
         self.nodes().len() > usize::from(self.own_index.is_some())
     }
 
+    /// Returns whether this node is in the ring.
+    pub fn includes_self(&self) -> bool {
+        self.own_index.is_some()
+    }
+
     /// Returns the owner of a key, unless that is this node.
     pub fn foreign_owner(&self, key: RoutingKey) -> Option<&Name> {
         self.nodes().get(self.share_index(key))
@@ -99,8 +129,8 @@ impl Routes {
             RouteBy::Trace(_) => {
                 telemetry.spans().any(|span| is_foreign(RoutingKey::of_trace(&span.trace_id())))
             }
-            RouteBy::Resource => {
-                telemetry.resources().any(|group| is_foreign(RoutingKey::of_resource(&group.resource())))
+            RouteBy::Resource | RouteBy::Key(..) => {
+                telemetry.resources().any(|group| route_by.key_of(&group.resource()).is_some_and(is_foreign))
             }
         }
     }
@@ -114,11 +144,16 @@ impl Routes {
             return vec![(None, part)];
         }
 
+        let telemetry = Telemetry::from_part(route_by.kind(), part.content());
+        if matches!(route_by, RouteBy::Key(..)) && !self.has_foreign_items(route_by, &telemetry) {
+            return vec![(None, part)];
+        }
+
         let mut shares = vec![Share::default(); self.local_index() + 1];
-        for group in Telemetry::from_part(route_by.kind(), part.content()).resources() {
+        for group in telemetry.resources() {
             match route_by {
                 RouteBy::Trace(needs_owner) => self.split_spans(&group, needs_owner, &mut shares),
-                RouteBy::Resource => self.assign_points(&group, &mut shares),
+                RouteBy::Resource | RouteBy::Key(..) => self.assign_resource(&group, route_by, &mut shares),
             }
         }
 
@@ -148,13 +183,22 @@ impl Routes {
         foreign.unwrap_or(self.local_index())
     }
 
-    fn assign_points(&self, group: &ResourceGroup<'_>, shares: &mut [Share]) {
-        let share = &mut shares[self.share_index(RoutingKey::of_resource(&group.resource()))];
-        let metrics = group.scopes().flat_map(|scope| scope.metrics());
-
+    fn assign_resource(&self, group: &ResourceGroup<'_>, route_by: RouteBy, shares: &mut [Share]) {
+        let key = route_by.key_of(&group.resource());
+        let share = &mut shares[key.map_or(self.local_index(), |key| self.share_index(key))];
         RequestWriter::new(&mut share.request).encoded_resource_group(group.content());
-        share.items +=
-            metrics.map(|metric| metric.points().map_or(0, |points| points.iter().count())).sum::<usize>();
+
+        for scope in group.scopes() {
+            share.items += if route_by.kind() == Kind::Metrics {
+                scope
+                    .metrics()
+                    .filter_map(|metric| metric.points())
+                    .map(|points| points.iter().count())
+                    .sum::<usize>()
+            } else {
+                scope.encoded_items().count()
+            };
+        }
     }
 
     /// Copies each span once, and the resource once for each owner.

@@ -3,12 +3,19 @@
 //! `rate()` sees only the differences between samples, so a new cumulative series is preceded by a zero. The
 //! series starts at the previous flush. Its zero then follows the last point of an evicted series with the
 //! same identity, and its points are evenly spaced, which `prometheus.aggregate` relies on.
+//!
+//! The nodes of a cluster flush at the same times and with the same timestamps, so a series that moves keeps
+//! its rhythm.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, UNIX_EPOCH};
 
+use component::Flush;
 use otlp::encode::TimeRange;
-use otlp::now;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use crate::clustering::Owners;
 
 /// The resolution of Prometheus timestamps, in nanoseconds.
 const MILLISECOND: u64 = 1_000_000;
@@ -17,25 +24,37 @@ const MAX_CLOCK_STEP: u64 = 1000 * MILLISECOND;
 
 /// The time of the previous flush. Clones share it, so that it can outlast a reload.
 #[derive(Clone, Debug)]
-pub(super) struct FlushClock(Arc<AtomicU64>);
+pub(super) struct FlushClock(Arc<Mutex<(u64, Instant)>>);
 
 impl FlushClock {
     /// Starts the first period.
     pub fn new() -> Self {
-        Self(Arc::new(AtomicU64::new(now())))
+        Self(Arc::new(Mutex::new((now(), Instant::now()))))
     }
 
-    /// Returns the start time of the series that have appeared since the previous flush.
-    pub fn period_start(&self) -> u64 {
-        self.0.load(Relaxed)
-    }
+    /// Ends the current period and returns it, unless the flush is not due.
+    pub fn end_period(&self, flush: Flush, interval: Duration, owners: &Owners) -> Option<TimeRange> {
+        let mut previous = self.0.lock();
+        let (start, flushed_at) = *previous;
+        let now = now();
 
-    /// Ends the current period, and returns the timestamp of the flush. Flushes must not be concurrent.
-    pub fn advance(&self) -> u64 {
-        let end = period_end(self.period_start(), now());
-        self.0.store(end, Relaxed);
-        end
+        let time = match flush {
+            Flush::All => now,
+            Flush::Due if owners.is_shared() => {
+                let slot = now - now % u64::try_from(interval.as_nanos()).unwrap_or(u64::MAX).max(1);
+                (slot > start || start > now + MAX_CLOCK_STEP).then_some(slot)?
+            }
+            Flush::Due => (flushed_at.elapsed() >= interval).then_some(now)?,
+        };
+
+        let end = period_end(start, time);
+        *previous = (end, Instant::now());
+        Some(TimeRange { start, end })
     }
+}
+
+fn now() -> u64 {
+    wall_clock::since(UNIX_EPOCH).as_nanos() as u64
 }
 
 /// Returns the end of a period, which leaves a distinct Prometheus timestamp for the zeros.

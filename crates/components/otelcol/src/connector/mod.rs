@@ -8,6 +8,7 @@ pub mod servicegraph;
 pub mod signaltometrics;
 pub mod spanlogs;
 pub mod spanmetrics;
+mod totals;
 
 use std::time::Duration;
 

@@ -1,7 +1,6 @@
 //! Lints that depend on how the components of a module are connected.
 
 mod bypass;
-mod clustering;
 mod discovery_labels;
 mod extracted_values;
 mod log_labels;
@@ -15,27 +14,19 @@ use std::collections::{BTreeSet, HashMap};
 use syntax::ast::{Attribute, Block, Body, Expr, ExprKind, File};
 use syntax::{Diagnostic, Reference};
 
-use crate::{Deployment, Environment};
-
 /// The comment that also exempts a component from the detection of dead ends at run time.
 const ALLOW_NO_OUTPUT: &str = "collector:allow-no-output";
 
 /// Returns the warnings for files that form one configuration.
-pub(crate) fn lint(files: &[&File], environment: Environment) -> Vec<Diagnostic> {
+pub(crate) fn lint(files: &[&File]) -> Vec<Diagnostic> {
     let mut warnings = Vec::new();
-    let instantiated = clustering::instantiated_names(files);
     let root: Vec<&Block> = files.iter().flat_map(|file| file.body.blocks()).collect();
-    let mut pending = vec![(root, environment)];
+    let mut pending = vec![root];
 
-    while let Some((blocks, environment)) = pending.pop() {
-        for block in blocks.iter().filter(|block| is_module(block)) {
-            // An imported library can declare components that this cluster does not run.
-            let is_unused = block.full_name() == "declare"
-                && block.label().is_some_and(|label| !instantiated.contains(label));
-            let deployment = if is_unused { Deployment::Unknown } else { environment.deployment };
-
-            pending.push((block.body.blocks().collect(), Environment { deployment, ..environment }));
-        }
+    while let Some(blocks) = pending.pop() {
+        pending.extend(
+            blocks.iter().filter(|block| is_module(block)).map(|block| block.body.blocks().collect()),
+        );
 
         let module = Module::new(&blocks);
         unused::lint(&module, files, &mut warnings);
@@ -45,7 +36,6 @@ pub(crate) fn lint(files: &[&File], environment: Environment) -> Vec<Diagnostic>
         special_labels::lint(&module, &mut warnings);
         signals::lint(&module, files, &mut warnings);
         extracted_values::lint(&module, &mut warnings);
-        clustering::lint(&module, files, environment, &mut warnings);
     }
     warnings
 }
@@ -136,15 +126,6 @@ impl<'a> Module<'a> {
         let mut ends = dotted.match_indices('.').map(|(end, _)| end).chain([dotted.len()]);
 
         ends.find_map(|end| self.indexes.get(&dotted[..end])).map(|index| &self.components[*index])
-    }
-
-    /// Returns the components of this module to which `sender` forwards its data.
-    fn receivers_of<'m>(
-        &'m self,
-        sender: &Component<'a>,
-    ) -> impl Iterator<Item = &'m Component<'a>> + use<'m, 'a> {
-        let references = sender.outputs().into_iter().flat_map(|output| syntax::references(&output.value));
-        references.filter_map(|reference| self.resolve(&reference))
     }
 
     /// Returns the components in a literal list. Any other expression may select among its references.

@@ -1,7 +1,9 @@
 //! Tests of forwarding between components on an in-memory network. tests/simulation runs whole nodes.
 
 mod defaults;
+mod exporter;
 mod series;
+mod totals;
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -578,7 +580,7 @@ async fn unpaired_spans_are_charged_until_they_expire() {
     node.send(spans(0..100, 1));
     assert!(node.metric(CHARGED) > 100 * 200);
 
-    sleep(SETTLE).await;
+    sleep(15 * SECOND).await;
     node.output();
     assert_eq!(node.metric(CHARGED), 0);
 }

@@ -11,8 +11,7 @@ use crate::connector::BUCKETS;
 use crate::output::DebugMetrics;
 
 /// Pairs client and server spans to generate the `traces_service_graph_request_*` metrics: request counts,
-/// failures and latency for each pair of services. Both spans must reach the same collector, or a cluster in
-/// which `clustering` is enabled.
+/// failures and latency for each pair of services. Both spans must reach the same collector or cluster.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
@@ -49,7 +48,8 @@ pub struct Arguments {
     /// Limits of the store that holds spans until their counterpart arrives.
     #[syntax(block)]
     pub store: Store,
-    /// Forwards the spans of each trace to one node of the cluster.
+    /// By default, the nodes of a cluster pair the spans of each trace on one node, and count each edge on one
+    /// node. With `enabled = true`, they only pair, and each node writes the totals of its own traces.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// The components that receive the generated metrics.
@@ -64,17 +64,17 @@ pub struct Arguments {
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Store {
     /// Maximum number of unpaired requests. Spans of new requests are dropped while the store is full. Must
-    /// be greater than 0.
-    #[syntax(default = 1000_usize)]
-    pub max_items: usize,
-    /// How long a span waits for its counterpart before it expires. Must be greater than 0.
-    #[syntax(default = Duration::from_secs(2))]
+    /// be greater than 0. If unset, only the memory limit applies.
+    pub max_items: Option<usize>,
+    /// How long a span waits for its counterpart before it expires. Must be greater than 0. The default
+    /// covers the 5 s for which SDKs batch spans, and a retry.
+    #[syntax(default = Duration::from_secs(15))]
     pub ttl: Duration,
 }
 
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
-        if self.store.max_items == 0 || self.store.ttl.is_zero() {
+        if self.store.max_items == Some(0) || self.store.ttl.is_zero() {
             return Err("store: max_items and ttl must be greater than 0".to_owned());
         }
         if !self.latency_histogram_buckets.is_sorted() {

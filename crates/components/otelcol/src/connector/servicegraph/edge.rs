@@ -21,6 +21,13 @@ pub(super) struct EdgeKey {
     pub client_span_id: Vec<u8>,
 }
 
+impl EdgeKey {
+    /// Returns whether the request has no client span.
+    pub fn is_root(&self) -> bool {
+        self.client_span_id.iter().all(|byte| *byte == 0)
+    }
+}
+
 /// A request between two services. One side may still be missing.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Edge {

@@ -3,6 +3,7 @@
 
 mod arguments;
 mod edge;
+mod moved;
 mod series;
 #[cfg(test)]
 mod tests;
@@ -22,12 +23,12 @@ use tokio::time::Instant;
 
 use super::duration;
 use super::flush_clock::FlushClock;
-use crate::clustering::{Clustering, MAX_MOVES, RouteBy, Routed, RoutingKey};
+use crate::clustering::{Owners, Ownership, Routed as _};
 use crate::tenant::{Tenant, TenantKeys};
 use crate::{Consumer, Exports, flush};
 use arguments::find_attribute;
 pub use arguments::{Arguments, Store};
-use edge::{Connection, Edge, EdgeKey, MovedEdge, Side};
+use edge::{Connection, Edge, EdgeKey, Side};
 use series::SeriesTable;
 
 /// Incomplete edges may use the memory limit divided by this.
@@ -56,6 +57,7 @@ pub struct ServiceGraph {
     /// Whether the next instance has kept the series, and emits them.
     is_superseded: AtomicBool,
     clock: FlushClock,
+    ownership: Ownership,
     limit: StateLimit,
     edges_limit: StateLimit,
     tenant_keys: Arc<TenantKeys>,
@@ -86,9 +88,10 @@ impl Transform for ServiceGraph {
         Ok(Self {
             bounds: arguments.latency_histogram_buckets.iter().map(Duration::as_secs_f64).collect(),
             pending: Arc::default(),
-            series: Arc::new(Mutex::new(SeriesTable::new())),
+            series: Arc::default(),
             is_superseded: AtomicBool::new(false),
             clock: FlushClock::new(),
+            ownership: Ownership::default(),
             limit: StateLimit::new(setup, "series", 4)?,
             edges_limit: StateLimit::new(setup, "edges", EDGES_DIVISOR)?,
             tenant_keys: Arc::default(),
@@ -107,6 +110,7 @@ impl Transform for ServiceGraph {
         self.tenant_keys = previous.tenant_keys.clone();
         // Even series that restart must follow the last flush of the previous instance.
         self.clock = previous.clock.clone();
+        self.ownership = previous.ownership.clone();
 
         if self.arguments.has_same_buckets(&previous.arguments) {
             self.series = previous.series.clone();
@@ -145,56 +149,23 @@ impl Buffering<Otlp> for ServiceGraph {
         if self.is_superseded.load(Relaxed) {
             return;
         }
-        self.expire();
+        self.expire(flush);
 
+        let owners = self.ownership().map_or_else(Owners::default, Ownership::owners);
         let mut series = self.series.lock();
-        if flush == Flush::Due && series.last_flush.elapsed() < self.arguments.metrics_flush_interval {
-            return;
+        if series.by_key.values().any(|series| owners.is_foreign(series.tenure.key)) {
+            self.ownership.request_move();
         }
-        let output = self.emit(&mut series);
+
+        let Some(period) = self.clock.end_period(flush, self.arguments.metrics_flush_interval, &owners)
+        else {
+            return;
+        };
+        let output = self.emit(&mut series, period, |tenure| tenure.may_write(&owners, flush, period.end));
         drop(series);
 
         if !output.is_empty() {
             flush::forward(output, next);
-        }
-    }
-}
-
-/// Only unpaired spans move. Each node keeps its totals, which are added up downstream.
-impl Routed for ServiceGraph {
-    const ROUTE_BY: RouteBy = RouteBy::Trace(|span| role(span).is_some());
-    type Moved = MovedEdge;
-
-    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
-        arguments.clustering.as_ref()
-    }
-
-    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<MovedEdge> {
-        let mut pending = self.pending.lock();
-        let foreign = pending.extract_if(|key, PendingEdge { edge, .. }| {
-            edge.moves < MAX_MOVES && is_foreign(RoutingKey::of_trace(&key.trace_id))
-        });
-
-        let moved =
-            foreign.map(|(EdgeKey { tenant, trace_id, client_span_id }, PendingEdge { edge, .. })| {
-                MovedEdge {
-                    origin: tenant.origin().cloned(),
-                    trace_id,
-                    client_span_id,
-                    edge: Edge { moves: edge.moves + 1, ..edge },
-                }
-            });
-        moved.collect()
-    }
-
-    fn adopt(&self, moved: Vec<MovedEdge>, next: &Fanout<Otlp>) {
-        let tenant_of = self.tenant_keys.resolver(Kind::Metrics, next);
-        let mut pending = self.pending.lock();
-        let mut series = self.series.lock();
-
-        for MovedEdge { origin, trace_id, client_span_id, edge } in moved {
-            let key = EdgeKey { tenant: tenant_of(origin.as_deref()), trace_id, client_span_id };
-            self.pair(&mut pending, &mut series, key, edge);
         }
     }
 }
@@ -282,7 +253,7 @@ impl ServiceGraph {
 
     /// Merges an edge with its waiting counterpart, or lets it wait. A complete edge is counted.
     fn pair(&self, pending: &mut PendingEdges, series: &mut SeriesTable, key: EdgeKey, edge: Edge) {
-        let is_full = pending.len() >= self.arguments.store.max_items;
+        let is_full = self.arguments.store.max_items.is_some_and(|max| pending.len() >= max);
         let tenant = key.tenant.clone();
 
         match pending.entry(key) {
@@ -315,27 +286,28 @@ impl ServiceGraph {
     }
 
     /// Expires unpaired spans and records the missing, uninstrumented side as a virtual node.
-    fn expire(&self) {
+    fn expire(&self, flush: Flush) {
         let now = Instant::now();
         let mut pending = self.pending.lock();
         let mut series = self.series.lock();
 
-        for (key, PendingEdge { mut edge, .. }) in
-            pending.extract_if(|_, waiting| now - waiting.since >= self.arguments.store.ttl)
-        {
+        // A root span has no counterpart, so a shutdown need not lose it.
+        let expired = pending.extract_if(|key, waiting| {
+            now - waiting.since >= self.arguments.store.ttl || (flush == Flush::All && key.is_root())
+        });
+        for (key, PendingEdge { mut edge, .. }) in expired {
             self.expired.inc();
             if self.arguments.virtual_node_peer_attributes.is_empty() {
                 continue;
             }
 
             let virtual_node = |service| Some(Side { service, duration: Duration::ZERO });
-            let is_root = key.client_span_id.iter().all(|byte| *byte == 0);
             let missing_side = match (&edge.client, &edge.server) {
                 (Some(_), None) => {
                     edge.server = virtual_node(edge.peer.take().unwrap_or_else(|| "unknown".to_owned()));
                     "server"
                 }
-                (None, Some(_)) if is_root => {
+                (None, Some(_)) if key.is_root() => {
                     edge.client = virtual_node("user".to_owned());
                     "client"
                 }

@@ -9,50 +9,61 @@ use otlp::{Kind, MetricKind, Telemetry, Temporality, Value};
 
 use super::ServiceGraph;
 use super::edge::Edge;
+use crate::clustering::RoutingKey;
 use crate::connector::flush_clock::zero_range;
+use crate::connector::totals::{Accumulator, Tenure, Total};
 use crate::tenant::{self, Tenant};
 
 /// Series expire after this long without requests (`cleanCache` in `servicegraphconnector/connector.go`).
 const SERIES_TTL: Duration = Duration::from_secs(15 * 60);
 /// The estimated overhead of a series, including its data points during a flush.
 const SERIES_BYTES: usize = 1024;
-/// The number of metrics, each of which has one point for a series.
-const METRICS: usize = 4;
+/// The metrics, each of which has one point for a series, in the order of the fields of [`Totals`].
+pub(super) const METRIC_NAMES: [&str; 4] = [
+    "traces_service_graph_request_total",
+    "traces_service_graph_request_failed_total",
+    "traces_service_graph_request_client",
+    "traces_service_graph_request_server",
+];
 
 pub(super) struct Series {
-    pub totals: Totals,
-    /// The start time. It is `None` until the first flush of the series.
-    pub start: Option<u64>,
-    last_used: Instant,
+    pub total: Total<Totals>,
+    pub tenure: Tenure,
+    pub last_used: Instant,
     charge: StateCharge,
 }
 
 pub(super) struct Totals {
     pub requests: u64,
-    failed: u64,
-    client: Histogram,
-    server: Histogram,
+    pub failed: u64,
+    pub client: Histogram,
+    pub server: Histogram,
+}
+
+impl Accumulator for Totals {
+    fn cleared(&self) -> Self {
+        Self { requests: 0, failed: 0, client: self.client.cleared(), server: self.server.cleared() }
+    }
+
+    fn merge(&mut self, other: &Self) {
+        self.requests.merge(&other.requests);
+        self.failed.merge(&other.failed);
+        self.client.merge(&other.client);
+        self.server.merge(&other.server);
+    }
 }
 
 /// The attributes, the time range and the values of one point in each metric.
 type Points<'a> = (&'a EncodedAttributes, TimeRange, &'a Totals);
 
 /// The series by their tenant and attributes.
+#[derive(Default)]
 pub(super) struct SeriesTable {
     pub by_key: HashMap<(Tenant, EncodedAttributes), Series>,
-    pub last_flush: tokio::time::Instant,
     eviction: IdleEviction,
 }
 
 impl SeriesTable {
-    pub fn new() -> Self {
-        Self {
-            by_key: HashMap::new(),
-            last_flush: tokio::time::Instant::now(),
-            eviction: IdleEviction::default(),
-        }
-    }
-
     /// Returns whether a new series of `bytes` is admitted. Idle series are evicted if necessary.
     fn admits(&mut self, limit: &StateLimit, bytes: usize) -> bool {
         if self.eviction.is_due(limit, bytes) {
@@ -83,6 +94,7 @@ impl ServiceGraph {
     ) {
         let (Some(client), Some(server)) = (edge.client, edge.server) else { return };
 
+        let key = RoutingKey::of_names([&client.service, &server.service]);
         let mut pairs = EncodedAttributes::default();
         pairs.push("client", &client.service.into());
         pairs.push("server", &server.service.into());
@@ -93,38 +105,58 @@ impl ServiceGraph {
         }
         edge.dimensions.iter().for_each(|(name, value)| pairs.push(name, &value.as_str().into()));
 
+        let Some(series) = self.series_of(table, tenant, pairs, key) else { return self.dropped.inc() };
+        series.last_used = Instant::now();
+
+        let totals = series.total.increments();
+        totals.requests.merge(&1);
+        totals.failed.merge(&u64::from(edge.has_failed));
+        totals.client.observe(client.duration.as_secs_f64(), &self.bounds);
+        totals.server.observe(server.duration.as_secs_f64(), &self.bounds);
+    }
+
+    /// Returns a series, or `None` if it is new and exceeds the memory limit.
+    pub(super) fn series_of<'t>(
+        &self,
+        table: &'t mut SeriesTable,
+        tenant: Tenant,
+        pairs: EncodedAttributes,
+        routing_key: RoutingKey,
+    ) -> Option<&'t mut Series> {
         let buckets = self.bounds.len().max(self.arguments.exponential_histogram_max_size).min(1 << 16);
         // A flush copies the attributes four times, and writes the counts and bounds of two histograms.
         let bytes = SERIES_BYTES + 5 * pairs.size() + 48 * buckets + tenant.heap_bytes();
         let key = (tenant, pairs);
         if !table.by_key.contains_key(&key) && !table.admits(&self.limit, bytes) {
-            return self.dropped.inc();
+            return None;
         }
 
+        Some(table.by_key.entry(key).or_insert_with(|| Series {
+            total: Total::new(self.zero_totals()),
+            tenure: Tenure::new(routing_key),
+            charge: self.limit.charge(bytes),
+            last_used: Instant::now(),
+        }))
+    }
+
+    pub(super) fn zero_totals(&self) -> Totals {
         let histogram = || match self.arguments.exponential_histogram_max_size {
             0 => Histogram::explicit(&self.bounds),
             size => Histogram::exponential(size),
         };
-        let series = table.by_key.entry(key).or_insert_with(|| Series {
-            totals: Totals { requests: 0, failed: 0, client: histogram(), server: histogram() },
-            start: None,
-            charge: self.limit.charge(bytes),
-            last_used: Instant::now(),
-        });
-
-        series.totals.requests += 1;
-        series.totals.failed += u64::from(edge.has_failed);
-        series.totals.client.observe(client.duration.as_secs_f64(), &self.bounds);
-        series.totals.server.observe(server.duration.as_secs_f64(), &self.bounds);
-        series.last_used = Instant::now();
+        Totals { requests: 0, failed: 0, client: histogram(), server: histogram() }
     }
 
-    /// Ends the current period, and returns its points.
-    pub(super) fn emit(&self, table: &mut SeriesTable) -> Telemetry {
-        let start = self.clock.period_start();
-        let period = TimeRange { start, end: self.clock.advance() };
-        table.last_flush = tokio::time::Instant::now();
+    /// Returns the points of a period that has ended, for the series that `may_write` accepts.
+    pub(super) fn emit(
+        &self,
+        table: &mut SeriesTable,
+        period: TimeRange,
+        may_write: impl Fn(&Tenure) -> bool,
+    ) -> Telemetry {
         table.by_key.retain(|_, series| series.last_used.elapsed() < SERIES_TTL);
+        let waiting = Vec::from_iter(table.by_key.extract_if(|_, series| !may_write(&series.tenure)));
+        table.by_key.values_mut().for_each(|series| series.total.commit());
 
         let mut output = Telemetry::empty(Kind::Metrics);
         let entries = table.by_key.iter().map(|((tenant, pairs), series)| (tenant, (pairs, series)));
@@ -136,13 +168,15 @@ impl ServiceGraph {
         }
 
         for series in table.by_key.values_mut() {
-            series.start.get_or_insert(start);
+            series.total.start.get_or_insert(period.start);
+            series.tenure.record_flush(period.end);
         }
         table.eviction.record_flush(Instant::now());
         if memory::budget().is_short() {
             // Deleted pods must not keep the memory that live scrape targets lack.
             table.evict(&self.limit, usize::MAX);
         }
+        table.by_key.extend(waiting);
         output
     }
 
@@ -155,18 +189,11 @@ impl ServiceGraph {
     ) -> usize {
         let Some(range) = zero_range(period.start, period.end) else { return 0 };
 
-        let new = series.iter().filter(|(_, series)| series.start.is_none());
-        let zeros: Vec<_> = new
-            .map(|(pairs, Series { totals: Totals { client, server, .. }, .. })| {
-                (
-                    *pairs,
-                    Totals { requests: 0, failed: 0, client: client.cleared(), server: server.cleared() },
-                )
-            })
-            .collect();
+        let new = series.iter().filter(|(_, series)| series.total.start.is_none());
+        let zeros: Vec<_> = new.map(|(pairs, series)| (*pairs, series.total.flushed.cleared())).collect();
 
         let points: Vec<_> = zeros.iter().map(|(pairs, totals)| (*pairs, range, totals)).collect();
-        self.write(&points, out)
+        self.write(&points, Temporality::CUMULATIVE, out)
     }
 
     fn write_values(
@@ -175,34 +202,29 @@ impl ServiceGraph {
         period: TimeRange,
         out: &mut Vec<u8>,
     ) -> usize {
-        let range = |series: &Series| TimeRange { start: series.start.unwrap_or(period.start), ..period };
+        let range =
+            |series: &Series| TimeRange { start: series.total.start.unwrap_or(period.start), ..period };
 
         let points: Vec<_> =
-            series.iter().map(|(pairs, series)| (*pairs, range(series), &series.totals)).collect();
-        self.write(&points, out)
+            series.iter().map(|(pairs, series)| (*pairs, range(series), &series.total.flushed)).collect();
+        self.write(&points, Temporality::CUMULATIVE, out)
     }
 
     /// Writes a resource with these points, if there are any, and returns their number.
-    fn write(&self, points: &[Points<'_>], out: &mut Vec<u8>) -> usize {
+    pub(super) fn write(&self, points: &[Points<'_>], temporality: Temporality, out: &mut Vec<u8>) -> usize {
         let Some((_, _, first)) = points.first() else { return 0 };
-        let metric_name = |name: &str| format!("traces_service_graph_request_{name}");
+        let [requests, failed, client, server] = METRIC_NAMES;
 
         let counter = |name: &str, select: fn(&Totals) -> u64, out: &mut Vec<u8>| {
-            encode::metric(
-                &metric_name(name),
-                ["", ""],
-                (MetricKind::Sum, Temporality::CUMULATIVE),
-                out,
-                |out| {
-                    for &(pairs, range, totals) in points {
-                        encode::count(pairs, range, select(totals), &[], out);
-                    }
-                },
-            );
+            encode::metric(name, ["", ""], (MetricKind::Sum, temporality), out, |out| {
+                for &(pairs, range, totals) in points {
+                    encode::count(pairs, range, select(totals), &[], out);
+                }
+            });
         };
         let histogram = |name: &str, select: fn(&Totals) -> &Histogram, out: &mut Vec<u8>| {
-            let shape = (first.client.shape(), Temporality::CUMULATIVE);
-            encode::metric(&metric_name(name), ["", "s"], shape, out, |out| {
+            let shape = (first.client.shape(), temporality);
+            encode::metric(name, ["", "s"], shape, out, |out| {
                 for &(pairs, range, totals) in points {
                     select(totals).write(pairs, range, &[], &self.bounds, out);
                 }
@@ -210,11 +232,11 @@ impl ServiceGraph {
         };
 
         encode::resource(&[], "traces_service_graph", out, |out| {
-            counter("total", |totals| totals.requests, out);
-            counter("failed_total", |totals| totals.failed, out);
-            histogram("client", |totals| &totals.client, out);
-            histogram("server", |totals| &totals.server, out);
+            counter(requests, |totals| totals.requests, out);
+            counter(failed, |totals| totals.failed, out);
+            histogram(client, |totals| &totals.client, out);
+            histogram(server, |totals| &totals.server, out);
         });
-        METRICS * points.len()
+        METRIC_NAMES.len() * points.len()
     }
 }

@@ -132,7 +132,7 @@ fn idle_series_yield_to_new_ones_at_the_memory_limit() {
 
     let table = harness.graph.series.lock();
     let series = || table.by_key.values();
-    let steady = series().find(|series| series.totals.requests == 50).unwrap();
+    let steady = series().find(|series| series.total.flushed.requests == 50).unwrap();
     assert_eq!(harness.graph.dropped.get(), 0);
-    assert!(series().count() < 50 && series().any(|series| series.start > steady.start));
+    assert!(series().count() < 50 && series().any(|series| series.total.start > steady.total.start));
 }

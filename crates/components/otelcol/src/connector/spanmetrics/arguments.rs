@@ -6,6 +6,7 @@ use otlp::encode::Histogram;
 use syntax::Block;
 
 use crate::Output;
+use crate::clustering::Clustering;
 use crate::connector::BUCKETS;
 use crate::connector::dimensions::Dimension;
 use crate::output::DebugMetrics;
@@ -64,11 +65,13 @@ pub struct Arguments {
     /// this number are evicted.
     #[syntax(default = 1000_usize)]
     pub resource_metrics_cache_size: usize,
-    /// Resource attributes that identify a resource for aggregation. If empty, all attributes are used.
+    /// Resource attributes that identify a resource for aggregation. If empty, these are
+    /// `service.namespace`, `service.name` and `service.instance.id`, or all attributes if that ID is missing.
     pub resource_metrics_key_attributes: Vec<String>,
     /// Names of the instrumentation scopes whose name and version are added to the series.
     pub include_instrumentation_scope: Vec<String>,
     /// Add the attribute `collector.instance.id` to the series. The ID is random and changes on every start.
+    /// Each node of a cluster then counts the spans that it receives.
     pub include_collector_instance_id: bool,
     /// Settings of the duration histogram. Requires exactly one of the blocks `explicit` and `exponential`.
     #[syntax(block, required)]
@@ -85,6 +88,9 @@ pub struct Arguments {
     /// Settings for exemplars, which link data points to traces.
     #[syntax(block)]
     pub exemplars: Exemplars,
+    /// Whether the nodes of a cluster forward the spans of each instance to one of them. They do by default.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// The components that receive the generated metrics.
     #[syntax(block, required)]
     pub output: Output,

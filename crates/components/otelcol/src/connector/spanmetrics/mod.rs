@@ -2,6 +2,7 @@
 
 mod arguments;
 mod eviction;
+mod moved;
 mod output;
 mod reload;
 
@@ -22,7 +23,10 @@ use prometheus::IntGauge;
 
 use super::dimensions::Dimensions;
 use super::flush_clock::FlushClock;
+use super::totals::{Accumulator, Tenure, Total};
 use super::{duration, now};
+use crate::clustering::{Ownership, RoutingKey};
+use crate::identity::{IDENTIFYING, has_instance_id};
 use crate::processor::consistent::adjusted_count;
 use crate::tenant::{Tenant, TenantKeys};
 use crate::{Consumer, Exports, expansion, flush};
@@ -41,6 +45,9 @@ const RESOURCE_BYTES: usize = 4096;
 const SERIES_BYTES: usize = 512;
 /// The estimated memory of an exemplar.
 const EXEMPLAR_BYTES: usize = 256;
+/// A series from another node expires after this long without spans. Otherwise, the series of deleted pods and
+/// of removed dimensions would outlast every rollout.
+const ADOPTED_SERIES_TTL: Duration = Duration::from_secs(15 * 60);
 /// The attribute of the overflow series (OpenTelemetry metrics specification, "Cardinality limits").
 const OVERFLOW: &str = "otel.metric.overflow";
 
@@ -58,6 +65,7 @@ pub struct SpanMetrics {
     /// Whether the next instance has kept the series, and emits them.
     is_superseded: AtomicBool,
     clock: FlushClock,
+    ownership: Ownership,
     series: IntGauge,
     limit: StateLimit,
     tenant_keys: TenantKeys,
@@ -69,14 +77,16 @@ type Resources = HashMap<(Tenant, Vec<u8>), ResourceSeries>;
 struct State {
     resources: Resources,
     eviction: IdleEviction,
-    last_flush: Instant,
-    /// Whether spans have arrived since the last flush.
+    /// Whether any spans have not been flushed.
     has_new_spans: bool,
 }
 
 /// The series of a resource.
 struct ResourceSeries {
     resource_message: Vec<u8>,
+    /// The number of attributes in that message.
+    attribute_count: usize,
+    tenure: Tenure,
     last_used: Instant,
     calls: Table<u64>,
     durations: Table<Histogram>,
@@ -121,9 +131,7 @@ fn with_string_values(pairs: &EncodedAttributes) -> EncodedAttributes {
 struct Series<T> {
     /// The attributes of the first span with their original types, if they differ from the key.
     typed: Option<EncodedAttributes>,
-    value: T,
-    /// The start time. It is `None` until the first flush of the series.
-    start: Option<u64>,
+    total: Total<T>,
     last_used: Instant,
     exemplars: Vec<Exemplar>,
     exemplar_charges: Vec<StateCharge>,
@@ -131,6 +139,8 @@ struct Series<T> {
     charge: Option<StateCharge>,
     /// Whether the series collects the spans beyond the cardinality limit.
     is_overflow: bool,
+    /// Whether the series has had no spans since it moved to this node.
+    is_adopted: bool,
 }
 
 impl Transform for SpanMetrics {
@@ -156,11 +166,11 @@ impl Transform for SpanMetrics {
             state: Arc::new(Mutex::new(State {
                 resources: HashMap::new(),
                 eviction: IdleEviction::default(),
-                last_flush: Instant::now(),
                 has_new_spans: false,
             })),
             is_superseded: AtomicBool::new(false),
             clock: FlushClock::new(),
+            ownership: Ownership::default(),
             series: series.map_err(BuildError::new)?,
             limit: StateLimit::new(setup, "series", 4)?,
             tenant_keys: TenantKeys::default(),
@@ -172,6 +182,7 @@ impl Transform for SpanMetrics {
         self.instance.clone_from(&previous.instance);
         // Even series that restart must follow the last flush of the previous instance.
         self.clock = previous.clock.clone();
+        self.ownership = previous.ownership.clone();
 
         if self.can_continue(previous) {
             self.state = previous.state.clone();
@@ -205,17 +216,25 @@ impl Buffering<Otlp> for SpanMetrics {
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {
+        let owners = self.ownership.owners();
         let mut state = self.state.lock();
-        let is_due = match flush {
-            Flush::Due => state.last_flush.elapsed() >= self.arguments.metrics_flush_interval,
-            // A shutdown flushes twice. Repeating all values could exceed its deadline.
-            Flush::All => state.has_new_spans,
-        };
-        if !is_due || self.is_superseded.load(Relaxed) {
-            return;
+        if state.resources.values().any(|resource| owners.is_foreign(resource.tenure.key)) {
+            self.ownership.request_move();
         }
 
-        let output = self.emit(&mut state.resources);
+        // A shutdown flushes twice. Repeating all values could exceed its deadline.
+        if self.is_superseded.load(Relaxed) || (flush == Flush::All && !state.has_new_spans) {
+            return;
+        }
+        let Some(period) = self.clock.end_period(flush, self.arguments.metrics_flush_interval, &owners)
+        else {
+            return;
+        };
+
+        let waiting =
+            state.resources.extract_if(|_, resource| !resource.tenure.may_write(&owners, flush, period.end));
+        let waiting = Vec::from_iter(waiting);
+        let output = self.emit(&mut state.resources, period);
         self.series.set(state.resources.values().map(ResourceSeries::len).sum::<usize>() as i64);
 
         if self.is_delta() {
@@ -224,8 +243,8 @@ impl Buffering<Otlp> for SpanMetrics {
         self.expire(&mut state);
         state.eviction.record_flush(Instant::now());
         self.yield_to_others(memory::budget(), &mut state);
-        state.last_flush = Instant::now();
-        state.has_new_spans = false;
+        state.has_new_spans = !waiting.is_empty();
+        state.resources.extend(waiting);
         drop(state);
 
         if output.items() > 0 {
@@ -277,9 +296,15 @@ impl SpanMetrics {
         resource: &Resource<'_>,
     ) -> &'s mut ResourceSeries {
         let mut attributes = resource.attributes().to_vec();
+        let attribute_count = attributes.len();
         let key_names = &self.arguments.resource_metrics_key_attributes;
-        attributes
-            .retain(|(name, _)| key_names.is_empty() || key_names.iter().any(|key_name| key_name == name));
+        // Resources with one `job` and `instance` would write the same series, as after a container's restart.
+        let is_identified = key_names.is_empty() && has_instance_id(resource);
+        let is_key = |name: &str| match &key_names[..] {
+            [] => !is_identified || IDENTIFYING.contains(&name),
+            _ => name == OVERFLOW || key_names.iter().any(|key_name| key_name == name),
+        };
+        attributes.retain(|(name, _)| is_key(name));
         attributes.sort_by(|(entry, _), (other, _)| entry.cmp(other));
         let mut bytes = Vec::new();
         for (name, value) in &attributes {
@@ -305,14 +330,22 @@ impl SpanMetrics {
                 key = (Tenant::default(), content.clone());
             }
         }
+        let routing_key = |content: &[u8]| RoutingKey::of_instance(&Resource::new(content), is_key);
         let resource_series = resources.entry(key).or_insert_with(|| ResourceSeries {
+            tenure: Tenure::new(routing_key(&content)),
             resource_message: content,
+            attribute_count,
             charge,
             last_used: Instant::now(),
             calls: HashMap::new(),
             durations: HashMap::new(),
             events: HashMap::new(),
         });
+
+        // The first spans of a pod can lack the attributes that a processor adds.
+        if is_identified && attribute_count > resource_series.attribute_count {
+            resource_series.replace_resource(tenant, resource);
+        }
         resource_series.last_used = Instant::now();
         resource_series
     }
@@ -375,21 +408,25 @@ impl SpanMetrics {
         };
         let elapsed = self.arguments.histogram.in_unit(duration(span));
         let count = adjusted_count(&span.trace_state());
+        let exemplar = || Exemplar {
+            time: now(),
+            value: elapsed,
+            trace: span.trace_id().into_owned(),
+            span: span.span_id().into_owned(),
+        };
         let calls = self.series(&mut resource_series.calls, with_dimensions(&self.calls_dimensions), 0, || 0);
-        calls.value = calls.value.saturating_add(count);
-        self.add_exemplar(calls, span, elapsed);
+        calls.total.increments().merge(&count);
+        self.add_exemplar(calls, exemplar);
         if !self.arguments.histogram.disable {
             let new = || self.arguments.histogram.new_histogram(&self.bounds);
-            let exponential = self.arguments.histogram.exponential.as_ref();
-            let buckets = exponential.map_or(self.bounds.len(), |exponential| exponential.max_size);
             let durations = self.series(
                 &mut resource_series.durations,
                 with_dimensions(&self.duration_dimensions),
-                buckets,
+                self.buckets(),
                 new,
             );
-            durations.value.observe_many(elapsed, count, &self.bounds);
-            self.add_exemplar(durations, span, elapsed);
+            durations.total.increments().observe_many(elapsed, count, &self.bounds);
+            self.add_exemplar(durations, exemplar);
         }
         if self.arguments.events.enabled {
             for event in span.events() {
@@ -408,13 +445,19 @@ impl SpanMetrics {
                     0
                 };
                 let events = self.series(&mut resource_series.events, pairs, 0, new);
-                events.value = events.value.saturating_add(count);
-                self.add_exemplar(events, span, elapsed);
+                events.total.increments().merge(&count);
+                self.add_exemplar(events, exemplar);
             }
         }
     }
 
-    fn add_exemplar<T>(&self, series: &mut Series<T>, span: &Span<'_>, value: f64) {
+    /// Returns the number of buckets that a histogram can have.
+    fn buckets(&self) -> usize {
+        let exponential = self.arguments.histogram.exponential.as_ref();
+        exponential.map_or(self.bounds.len(), |exponential| exponential.max_size)
+    }
+
+    fn add_exemplar<T>(&self, series: &mut Series<T>, exemplar: impl FnOnce() -> Exemplar) {
         let settings = &self.arguments.exemplars;
         let max = settings.max_per_data_point;
         if !settings.enabled
@@ -423,18 +466,18 @@ impl SpanMetrics {
         {
             return;
         }
-        let trace = span.trace_id().into_owned();
-        if trace.iter().any(|byte| *byte != 0)
+        let exemplar = exemplar();
+        if exemplar.trace.iter().any(|byte| *byte != 0)
             && let Some(charge) = self.limit.admit(EXEMPLAR_BYTES)
         {
             series.exemplar_charges.push(charge);
-            series.exemplars.push(Exemplar { time: now(), value, trace, span: span.span_id().into_owned() });
+            series.exemplars.push(exemplar);
         }
     }
 
     /// Returns the series for `pairs`, or the overflow series if a new one would exceed a limit. `buckets` is
     /// the number of histogram buckets of a new series.
-    fn series<'t, T>(
+    fn series<'t, T: Accumulator>(
         &self,
         table: &'t mut Table<T>,
         mut pairs: EncodedAttributes,
@@ -466,15 +509,15 @@ impl SpanMetrics {
         }
         let series = table.entry(pairs).or_insert_with(|| Series {
             typed: typed.as_ref().map(with_unique_names),
-            value: new(),
-            start: None,
+            total: Total::new(new()),
             last_used: Instant::now(),
             exemplars: vec![],
             exemplar_charges: vec![],
             charge,
             is_overflow,
+            is_adopted: false,
         });
-        series.last_used = Instant::now();
+        (series.last_used, series.is_adopted) = (Instant::now(), false);
         series
     }
 
@@ -492,15 +535,29 @@ impl SpanMetrics {
             times.sort_unstable();
             state.resources.retain(|_, resource| resource.last_used >= times[excess]);
         }
+
+        let is_live = |last_used, is_adopted: bool| {
+            is_fresh(last_used, series) && (!is_adopted || is_fresh(last_used, ADOPTED_SERIES_TTL))
+        };
         for resource in state.resources.values_mut() {
-            resource.calls.retain(|_, entry| is_fresh(entry.last_used, series));
-            resource.durations.retain(|_, entry| is_fresh(entry.last_used, series));
-            resource.events.retain(|_, entry| is_fresh(entry.last_used, series));
+            resource.calls.retain(|_, entry| is_live(entry.last_used, entry.is_adopted));
+            resource.durations.retain(|_, entry| is_live(entry.last_used, entry.is_adopted));
+            resource.events.retain(|_, entry| is_live(entry.last_used, entry.is_adopted));
         }
+        state.resources.retain(|_, resource| resource.len() > 0);
     }
 }
 
 impl ResourceSeries {
+    /// Gives the series the attributes of another resource with the same key.
+    fn replace_resource(&mut self, tenant: &Tenant, resource: &Resource<'_>) {
+        let Some(charge) = &mut self.charge else { return };
+
+        charge.resize(RESOURCE_BYTES + tenant.heap_bytes() + 3 * resource.content().len());
+        self.resource_message = resource.content().to_vec();
+        self.attribute_count = resource.attributes().encoded().count();
+    }
+
     /// Returns the number of series.
     fn len(&self) -> usize {
         self.calls.len() + self.durations.len() + self.events.len()

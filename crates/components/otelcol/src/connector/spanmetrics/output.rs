@@ -5,6 +5,7 @@ use otlp::{Kind, MetricKind, Telemetry, Temporality};
 
 use super::{ResourceSeries, Resources, Series, SpanMetrics, Table};
 use crate::connector::flush_clock::zero_range;
+use crate::connector::totals::Accumulator;
 use crate::tenant;
 
 /// Which points of a flush are written.
@@ -20,10 +21,13 @@ enum Points {
 type Selected<'a, T> = (&'a Series<T>, &'a EncodedAttributes, TimeRange);
 
 impl SpanMetrics {
-    /// Ends the current period, and returns its points.
-    pub(super) fn emit(&self, resources: &mut Resources) -> Telemetry {
-        let start = self.clock.period_start();
-        let period = TimeRange { start, end: self.clock.advance() };
+    /// Returns the points of a period that has ended.
+    pub(super) fn emit(&self, resources: &mut Resources, period: TimeRange) -> Telemetry {
+        for resource in resources.values_mut() {
+            commit(&mut resource.calls);
+            commit(&mut resource.durations);
+            commit(&mut resource.events);
+        }
 
         // The zeros are a separate resource group. The values then have the same layout as in the next flush,
         // and `otelcol.exporter.prometheus` forwards no batch that has a series twice.
@@ -43,9 +47,10 @@ impl SpanMetrics {
         }
 
         for resource in resources.values_mut() {
-            mark_emitted(&mut resource.calls, start);
-            mark_emitted(&mut resource.durations, start);
-            mark_emitted(&mut resource.events, start);
+            mark_emitted(&mut resource.calls, period.start);
+            mark_emitted(&mut resource.durations, period.start);
+            mark_emitted(&mut resource.events, period.start);
+            resource.tenure.record_flush(period.end);
         }
         output
     }
@@ -88,7 +93,7 @@ impl SpanMetrics {
                     match points {
                         Points::Zeros => encode::count(attributes, range, 0, &[], out),
                         Points::Values => {
-                            encode::count(attributes, range, series.value, &series.exemplars, out)
+                            encode::count(attributes, range, series.total.flushed, &series.exemplars, out)
                         }
                     }
                 }
@@ -103,11 +108,12 @@ impl SpanMetrics {
         out: &mut Vec<u8>,
     ) {
         let Some((first, ..)) = selected.first() else { return };
-        let shape = (first.value.shape(), self.temporality());
+        let shape = (first.total.flushed.shape(), self.temporality());
         let unit = self.arguments.histogram.unit.as_str();
 
         encode::metric(&self.metric_name("duration"), ["", unit], shape, out, |out| {
-            for &(Series { value, exemplars, .. }, attributes, range) in selected {
+            for &(Series { total, exemplars, .. }, attributes, range) in selected {
+                let value = &total.flushed;
                 match points {
                     // At a coarser scale, the zero would lower the resolution of every sum that includes it.
                     Points::Zeros => value.cleared().write(attributes, range, &[], &self.bounds, out),
@@ -131,7 +137,7 @@ impl Points {
     /// Returns the series that have such a point in the flush at the end of `period`.
     fn select<T>(self, table: &Table<T>, period: TimeRange) -> Vec<Selected<'_, T>> {
         let selected = table.iter().filter_map(|(key, series)| {
-            let range = match (self, series.start) {
+            let range = match (self, series.total.start) {
                 (Self::Zeros, None) => zero_range(period.start, period.end)?,
                 (Self::Zeros, Some(_)) => return None,
                 (Self::Values, start) => TimeRange { start: start.unwrap_or(period.start), ..period },
@@ -143,10 +149,14 @@ impl Points {
     }
 }
 
+fn commit<T: Accumulator>(table: &mut Table<T>) {
+    table.values_mut().for_each(|series| series.total.commit());
+}
+
 /// Records the start time of new series, and clears the exemplars, so that each is emitted once.
 fn mark_emitted<T>(table: &mut Table<T>, period_start: u64) {
     for series in table.values_mut() {
-        series.start.get_or_insert(period_start);
+        series.total.start.get_or_insert(period_start);
         series.exemplars = Vec::new();
         series.exemplar_charges = Vec::new();
     }

@@ -27,6 +27,7 @@ fn define_same_series(previous: &Arguments, current: &Arguments) -> bool {
         metrics_flush_interval: current.metrics_flush_interval,
         resource_metrics_cache_size: current.resource_metrics_cache_size,
         exemplars: current.exemplars.clone(),
+        clustering: current.clustering.clone(),
         output: current.output.clone(),
         debug_metrics: current.debug_metrics.clone(),
         ..previous.clone()

@@ -46,7 +46,9 @@ impl Fixture {
         let state = self.connector.state.lock();
         let calls = state.resources.values().flat_map(|resource| resource.calls.values());
 
-        calls.map(|series| (series.value, series.is_overflow)).collect()
+        calls
+            .map(|series| (series.total.flushed + series.total.pending.unwrap_or(0), series.is_overflow))
+            .collect()
     }
 }
 

@@ -1,39 +1,36 @@
 //! `otelcol.exporter.prometheus`: converts OTLP data points to Prometheus samples, following the
 //! specification (<https://opentelemetry.io/docs/specs/otel/compatibility/prometheus_and_openmetrics/>).
 
+mod collisions;
+mod converter;
 mod dropped;
 mod histogram;
 mod labels;
+mod moved;
 mod order;
 mod rows;
 mod series;
+mod target_info;
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
-use chunk_cache::PushCache;
-use component::{Bridge, BuildError, DropRecorder, Fanout, HealthCell, MetricsReceiver, Setup};
-use hashbrown::HashMap;
-use model::flow::{Consume as _, Samples, Signal as _};
-use model::stale::STALE_NAN;
-use model::{Batch, Details};
+use component::{
+    Admission as _, Bridge, Buffering as _, BuildError, Fanout, Flush, MetricsReceiver, PeerInput as _,
+    Services, Setup, Transform as _,
+};
+use model::flow::{Capacity, Consume, Samples, Visitor};
 use otlp::{Kind, Otlp, ResourceGroup, Telemetry};
 use parking_lot::Mutex;
-use prometheus::IntCounter;
 use syntax::Block;
+use tokio::time::Instant;
 
+use crate::clustering::{Clustered, Clustering};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports};
-use order::LatestTimestamps;
-use rows::{Resource, Row, Rows};
+pub(crate) use converter::Converter;
 
-/// The interval between `target_info` samples. A shorter one would produce duplicate timestamps with many
-/// senders. A longer one could make the series stale (Prometheus looks back 5 minutes).
-const TARGET_INFO_INTERVAL: Duration = Duration::from_secs(30);
-
-const UNSUPPORTED: &str = "dropping data points that Prometheus cannot represent: deltas (convert them first with \
-     otelcol.processor.deltatocumulative) or histograms with very wide buckets";
+/// The interval at which caches and the health are updated.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Converts OTLP metrics to Prometheus samples and forwards them to `prometheus.*` components. Delta metrics
 /// are dropped; convert them first with `otelcol.processor.deltatocumulative`.
@@ -67,6 +64,10 @@ pub struct Arguments {
     pub start_timestamp_zero_ingestion: bool,
     /// Convert explicit-bucket histograms to native histograms with custom buckets.
     pub convert_classic_histograms_to_nhcb: bool,
+    /// Whether the nodes of a cluster leave `target_info`, and the metrics of resources without
+    /// `service.instance.id`, to one of them. They do by default.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// The component always exposes the same metrics about itself.
     #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
@@ -74,44 +75,45 @@ pub struct Arguments {
 
 /// The `otelcol.exporter.prometheus` component.
 pub struct Prometheus {
-    arguments: Arguments,
-    chunks: PushCache,
-    latest: LatestTimestamps,
-    out_of_order: IntCounter,
-    /// When `target_info` was last emitted, by resource hash.
-    target_info_sent: Mutex<HashMap<u64, Instant>>,
-    dropped: IntCounter,
-    recorder: DropRecorder<Otlp>,
-    health: HealthCell,
-    /// The value of `dropped` at the previous tick.
-    last_dropped: AtomicU64,
+    routed: Clustered<Converter>,
+    /// Represents the outputs in the routing, which checks their capacity.
+    outputs: Fanout<Otlp>,
+    outputs_receiver: Consumer,
+    /// Whether no two resources can have the same labels, so that all points can stay on their node.
+    has_resource_labels: bool,
+    swept_at: Mutex<Instant>,
 }
 
 impl Bridge for Prometheus {
     const NAME: &'static str = "otelcol.exporter.prometheus";
+    const TICK: Duration = Duration::from_secs(1);
     type From = Otlp;
     type To = Samples;
     type Arguments = Arguments;
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let help = "Total number of data points that Prometheus cannot represent: deltas, and histograms with \
-             very wide buckets.";
-        let dropped = setup.metrics().counter("collector_otelcol_unsupported_points_total", help);
-        let dropped = dropped.map_err(BuildError::new)?;
-        let help = "Total number of samples dropped because they were older than the latest of their series.";
-        let out_of_order = setup.metrics().counter("collector_otelcol_out_of_order_samples_total", help);
+        // No data passes through this fan-out, so it must not appear in the component's metrics.
+        let unobserved = Setup::detached(setup.id(), setup.data_path(), Services::default());
+        let outputs_receiver = Consumer::new(setup.id());
+
         Ok(Self {
-            arguments: arguments.clone(),
-            chunks: PushCache::default(),
-            latest: LatestTimestamps::default(),
-            out_of_order: out_of_order.map_err(BuildError::new)?,
-            target_info_sent: Mutex::default(),
-            dropped,
-            recorder: DropRecorder::new(setup),
-            health: setup.health().clone(),
-            last_dropped: AtomicU64::new(0),
+            routed: Clustered::new(arguments, setup)?,
+            outputs: Fanout::new(vec![outputs_receiver.clone()], &unobserved).map_err(BuildError::new)?,
+            outputs_receiver,
+            has_resource_labels: arguments.resource_to_telemetry_conversion,
+            swept_at: Mutex::new(Instant::now()),
         })
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        self.routed.inherit(&previous.routed);
+    }
+
+    fn activate(&self, next: &Fanout<Samples>) {
+        self.routed.transform().connect(next);
+        self.outputs_receiver.fill(Outputs(next.clone()));
+        self.routed.activate(&self.outputs);
     }
 
     fn outputs(arguments: &Arguments) -> Vec<MetricsReceiver> {
@@ -127,100 +129,52 @@ impl Bridge for Prometheus {
     }
 
     fn convert(&self, telemetry: Telemetry, next: &Fanout<Samples>) {
-        if self.recorder.is_observed() {
-            dropped::publish_unsupported(&self.recorder, &telemetry, &self.arguments);
-        }
+        // Input can precede the activation.
+        self.routed.transform().connect(next);
 
-        for group in telemetry.resources() {
-            if let Some(batch) = self.batch(&group) {
-                next.consume(batch);
-            }
+        let may_collide = |group: ResourceGroup<'_>| collisions::job_of(&group.resource()).is_some();
+        if !self.has_resource_labels && telemetry.resources().any(may_collide) {
+            self.routed.apply(telemetry, &self.outputs);
+        } else {
+            self.routed.transform().apply(telemetry, &self.outputs);
         }
-        Otlp::acknowledge(telemetry);
     }
 
     fn tick(&self) {
-        let dropped = self.dropped.get();
-        if self.last_dropped.swap(dropped, Ordering::Relaxed) == dropped {
-            self.health.healthy("converting");
+        self.routed.release(Flush::Due, &self.outputs);
+
+        let mut swept_at = self.swept_at.lock();
+        if swept_at.elapsed() >= SWEEP_INTERVAL {
+            *swept_at = Instant::now();
+            self.routed.transform().sweep(self.routed.problem());
         }
-        self.latest.sweep(self.arguments.gc_frequency);
-        self.chunks.sweep(Instant::now(), self.arguments.gc_frequency);
-        self.target_info_sent.lock().retain(|_, at| at.elapsed() < TARGET_INFO_INTERVAL);
+    }
+
+    fn walk(&self, visitor: &mut dyn Visitor) {
+        if self.routed.capacity() == Capacity::Blocked {
+            visitor.gate(&Capacity::Blocked);
+        }
+        if !self.has_resource_labels && self.routed.forwards(Kind::Metrics) {
+            visitor.route();
+        }
+    }
+
+    async fn stop(&self) {
+        self.routed.hand_over().await;
+        self.routed.release(Flush::All, &self.outputs);
     }
 }
 
-impl Prometheus {
-    /// Converts the metrics of one resource to a batch of samples.
-    fn batch(&self, group: &ResourceGroup<'_>) -> Option<Batch> {
-        let resource = Resource::new(&group.resource(), &self.arguments);
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
-        let mut rows = Rows::new(&self.arguments, &resource, now);
-        if self.arguments.include_target_info && self.is_target_info_due(resource.hash) {
-            rows.target_info();
-        }
-        group.scopes().for_each(|scope| rows.scope(&scope));
-        if rows.dropped > 0 {
-            self.dropped.inc_by(rows.dropped);
-            self.recorder.count(Kind::Metrics, rows.dropped as usize);
-            self.health.degraded(UNSUPPORTED);
-        }
+/// Reports the queues behind the exporter as those of OTLP data. The converter sends its samples directly.
+struct Outputs(Fanout<Samples>);
 
-        let Rows { mut rows, keys, .. } = rows;
-        self.drop_out_of_order(group, &mut rows);
-        let timestamp = rows.last()?.time;
+impl Consume<Otlp> for Outputs {
+    fn consume(&self, _: Telemetry) {}
 
-        let order = series::sorted_order(&rows, &keys);
-        let sorted = || order.iter().map(|index| &rows[*index as usize]);
-        let layout = Arc::new(series::layout(&self.chunks, &rows, &order));
-        let values: Arc<[f64]> =
-            sorted().map(|row| if row.is_stale { STALE_NAN } else { row.value }).collect();
-
-        let mut batch = Batch::new(resource.hash, layout, timestamp, values);
-        if rows.iter().any(|row| row.time != timestamp) {
-            batch.timestamps = Some(sorted().map(|row| row.time).collect());
-        }
-        Some(batch.with_details(take_details(&mut rows, &order)))
-    }
-
-    fn drop_out_of_order(&self, group: &ResourceGroup<'_>, rows: &mut Vec<Row<'_>>) {
-        let mut last_point = None;
-        let samples = self.latest.drop_out_of_order(rows, |row| {
-            // A histogram or summary has several consecutive rows, but is one dropped item.
-            if last_point.replace(row.point_key) != Some(row.point_key) {
-                self.recorder.count(Kind::Metrics, 1);
-                dropped::publish_out_of_order(&self.recorder, group, row);
-            }
-        });
-
-        self.out_of_order.inc_by(samples as u64);
-    }
-
-    fn is_target_info_due(&self, resource: u64) -> bool {
-        let mut target_info_sent = self.target_info_sent.lock();
-        let is_target_info_due =
-            target_info_sent.get(&resource).is_none_or(|at| at.elapsed() >= TARGET_INFO_INTERVAL);
-        if is_target_info_due {
-            target_info_sent.insert(resource, Instant::now());
-        }
-        is_target_info_due
+    fn walk(&self, _: Kind, visitor: &mut dyn Visitor) {
+        self.0.walk((), visitor);
     }
 }
 
-/// Moves the histograms, exemplars and start times out of the rows, and numbers them by this `order`.
-fn take_details(rows: &mut [Row<'_>], order: &[u32]) -> Details {
-    let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
-
-    for (position, index) in (0_u32..).zip(order) {
-        let row = &mut rows[*index as usize];
-        histograms.extend(row.histogram.take().map(|histogram| (position, *histogram)));
-        exemplars.extend(row.exemplars.drain(..).map(|exemplar| (position, exemplar)));
-        created.extend(row.created.map(|created| (position, created)));
-    }
-    Details { histograms: histograms.into(), exemplars: exemplars.into(), created: created.into() }
-}
-
-#[cfg(test)]
-mod cache_tests;
 #[cfg(test)]
 mod tests;

@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::labels::{BUCKET_LABEL, Label, QUANTILE_LABEL, SharedLabels};
 use super::{Arguments, histogram};
-use crate::identity::attributes_hash;
+use crate::identity::{IDENTIFYING, attributes_hash};
 use crate::names;
 
 /// A sample and the data from which its labels are built.
@@ -156,9 +156,6 @@ pub(super) struct Rows<'a, 'r> {
     /// The number of data points that could not be converted.
     pub dropped: u64,
 }
-
-/// The attributes from which `job` and `instance` are derived.
-const IDENTIFYING: [&str; 3] = ["service.name", "service.namespace", "service.instance.id"];
 
 impl<'a, 'r> Rows<'a, 'r> {
     pub fn new(arguments: &'r Arguments, resource: &'r Resource<'a>, now: i64) -> Self {

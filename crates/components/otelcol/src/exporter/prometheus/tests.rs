@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use component::Services;
+use model::Batch;
 use otlp::from_json;
 use testkit::MockQueue;
 

@@ -1,5 +1,6 @@
 //! Tests that cached chunks follow the series, and never change the output.
 
+use std::collections::HashMap;
 use std::ops::Range;
 use std::path::Path;
 
@@ -20,12 +21,12 @@ struct TestPoint {
     time: u64,
 }
 
-fn exporter(budget: &'static Budget) -> Prometheus {
+fn exporter(budget: &'static Budget) -> Converter {
     let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
     let source = "forward_to = []\ninclude_target_info = false\nhonor_metadata = true";
     let arguments = syntax::decode_str(source, &syntax::Scope::new()).unwrap();
 
-    Prometheus { chunks: PushCache::new(budget), ..Prometheus::new(&arguments, &setup).unwrap() }
+    Converter { chunks: PushCache::new(budget), ..Converter::new(&arguments, &setup).unwrap() }
 }
 
 fn points(routes: Range<u32>, time: u64) -> Vec<TestPoint> {
@@ -33,7 +34,7 @@ fn points(routes: Range<u32>, time: u64) -> Vec<TestPoint> {
 }
 
 /// Converts an export in which each point is a metric of its own, with its attributes in a random order.
-fn export(exporter: &Prometheus, help: &str, points: &[TestPoint], rng: &mut StdRng) -> Batch {
+fn export(exporter: &Converter, help: &str, points: &[TestPoint], rng: &mut StdRng) -> Batch {
     let mut write_metric = |metric: &mut otlp::MetricWriter<'_>, TestPoint { route, time }: TestPoint| {
         let mut attributes = [("route", format!("/{route}")), ("method", "GET".to_owned())];
         attributes.shuffle(rng);
@@ -63,7 +64,7 @@ fn export(exporter: &Prometheus, help: &str, points: &[TestPoint], rng: &mut Std
 
     let telemetry = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap();
     let group = telemetry.resources().next().unwrap();
-    exporter.batch(&group).unwrap()
+    exporter.batch(&group, |_| false).unwrap()
 }
 
 fn lines(batch: &Batch) -> Vec<String> {

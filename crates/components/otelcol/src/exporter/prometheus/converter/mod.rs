@@ -1,0 +1,287 @@
+//! Converts the exports that this node has received or owns.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use chunk_cache::PushCache;
+use component::{
+    Bridge as _, Buffering, BuildError, DropRecorder, Fanout, Flush, HealthCell, Setup, Transform,
+};
+use model::flow::{Consume as _, Samples, Signal as _};
+use model::stale::STALE_NAN;
+use model::{Batch, Details};
+use otlp::{Kind, Otlp, Part, ResourceGroup, Telemetry};
+use parking_lot::Mutex;
+use prometheus::IntCounter;
+
+use super::collisions::{self, Collisions};
+use super::moved::Moved;
+use super::order::LatestTimestamps;
+use super::rows::{Resource, Row, Rows};
+use super::target_info::TargetInfo;
+use super::{Arguments, Prometheus, dropped, series};
+use crate::clustering::{Clustering, Owners, Ownership, RouteBy, Routed, RoutingKey};
+use crate::{Consumer, Exports};
+
+const UNSUPPORTED: &str = "dropping data points that Prometheus cannot represent: deltas (convert them first with \
+     otelcol.processor.deltatocumulative) or histograms with very wide buckets";
+
+/// The conversion. It is a transform so that it can be routed, but its output is `next`.
+pub(crate) struct Converter {
+    arguments: Arguments,
+    next: OnceLock<Fanout<Samples>>,
+    chunks: PushCache,
+    latest: LatestTimestamps,
+    out_of_order: IntCounter,
+    /// Shared with the instances before and after a reload, like the next two fields.
+    target_info: Arc<Mutex<TargetInfo>>,
+    collisions: Arc<Mutex<Collisions>>,
+    ownership: Ownership,
+    dropped: IntCounter,
+    recorder: DropRecorder<Otlp>,
+    health: HealthCell,
+    /// The value of `dropped` at the previous sweep.
+    last_dropped: AtomicU64,
+}
+
+impl Transform for Converter {
+    const NAME: &'static str = Prometheus::NAME;
+    const ACTIVITY: &'static str = "converting";
+    type Signal = Otlp;
+    type Arguments = Arguments;
+    type Exports = Exports;
+
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
+        let help = "Total number of data points that Prometheus cannot represent: deltas, and histograms with \
+             very wide buckets.";
+        let dropped = setup.metrics().counter("collector_otelcol_unsupported_points_total", help);
+        let dropped = dropped.map_err(BuildError::new)?;
+        let help = "Total number of samples dropped because they were older than the latest of their series.";
+        let out_of_order = setup.metrics().counter("collector_otelcol_out_of_order_samples_total", help);
+        Ok(Self {
+            arguments: arguments.clone(),
+            next: OnceLock::new(),
+            chunks: PushCache::default(),
+            latest: LatestTimestamps::default(),
+            out_of_order: out_of_order.map_err(BuildError::new)?,
+            target_info: Arc::default(),
+            collisions: Arc::new(Mutex::new(Collisions::new(setup)?)),
+            ownership: Ownership::default(),
+            dropped,
+            recorder: DropRecorder::new(setup),
+            health: setup.health().clone(),
+            last_dropped: AtomicU64::new(0),
+        })
+    }
+
+    fn inherit(&mut self, previous: &Self) {
+        self.collisions = previous.collisions.clone();
+        self.ownership = previous.ownership.clone();
+        self.target_info = previous.target_info.clone();
+        // New outputs get `target_info` with their first samples.
+        self.target_info.lock().forget_exports();
+    }
+
+    fn outputs(_: &Arguments) -> Vec<Consumer> {
+        Vec::new()
+    }
+
+    fn exports(&self, input: Consumer) -> Exports {
+        Exports { input }
+    }
+
+    fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
+        if self.recorder.is_observed() {
+            dropped::publish_unsupported(&self.recorder, &telemetry, &self.arguments);
+        }
+
+        let owners = self.ownership.owners();
+        let may_collide = !self.arguments.resource_to_telemetry_conversion;
+        let mut unidentified = Vec::new();
+
+        for part in telemetry.parts() {
+            // Only this node has the data that it has pulled.
+            let is_pulled = part.origin.as_ref().is_some_and(|origin| origin.is_pulled());
+
+            for group in part.resources() {
+                match collisions::job_of(&group.resource()).filter(|_| may_collide && !is_pulled) {
+                    Some(job) => unidentified.push((job, group)),
+                    None => self.convert(&group, owners.is_shared() && !is_pulled),
+                }
+            }
+        }
+
+        if !unidentified.is_empty() {
+            let has_scope_labels = self.arguments.include_scope_labels;
+            let exports = self.collisions.lock().resolve(&unidentified, has_scope_labels);
+            self.convert_all(&exports, &owners);
+        }
+        Otlp::acknowledge(telemetry);
+    }
+}
+
+impl Buffering<Otlp> for Converter {
+    fn tick(&self) -> Option<Duration> {
+        Some(Prometheus::TICK)
+    }
+
+    fn release(&self, flush: Flush, _: &Fanout<Otlp>) {
+        let owners = self.ownership.owners();
+        let exports = self.collisions.lock().release(flush == Flush::All);
+        self.convert_all(&exports, &owners);
+
+        let mut target_info = self.target_info.lock();
+        let resources = target_info.take_own(&owners, flush);
+        if target_info.has_foreign(&owners) {
+            self.ownership.request_move();
+        }
+        drop(target_info);
+
+        for group in resources.resources() {
+            self.forward(self.batch(&group, |_| true));
+        }
+    }
+}
+
+/// Only the resources that can collide are forwarded, to the owner of their job.
+impl Routed for Converter {
+    const ROUTE_BY: RouteBy = RouteBy::Key(Kind::Metrics, collisions::job_of);
+    type Moved = Moved;
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
+
+    fn ownership(&self) -> Option<&Ownership> {
+        Some(&self.ownership)
+    }
+
+    fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<Moved> {
+        let mut moved = self.collisions.lock().take_foreign(is_foreign, &self.ownership.owners());
+        moved.extend(self.target_info.lock().take_foreign(is_foreign));
+        moved
+    }
+
+    fn adopt(&self, moved: Vec<Moved>, next: &Fanout<Otlp>) {
+        for moved in moved {
+            match moved {
+                Moved::Collision(job) => {
+                    let mut exports = Vec::new();
+                    self.collisions.lock().separate(job, &mut exports);
+                    self.convert_all(&exports, &self.ownership.owners());
+                }
+                Moved::Export(_, export) => self.apply(Telemetry::from_part(Kind::Metrics, export), next),
+                Moved::TargetInfo(_, request) => {
+                    request.resources().for_each(|group| self.target_info.lock().defer(&group.resource()));
+                }
+            }
+        }
+    }
+}
+
+impl Converter {
+    /// Sets the receivers of the samples, which are the same for the lifetime of this instance.
+    pub fn connect(&self, next: &Fanout<Samples>) {
+        self.next.get_or_init(|| next.clone());
+    }
+
+    /// Evicts idle series, and updates the health. `problem` is that of the routing.
+    pub fn sweep(&self, problem: Option<&'static str>) {
+        let dropped = self.dropped.get();
+        if self.last_dropped.swap(dropped, Ordering::Relaxed) == dropped {
+            match problem {
+                Some(problem) => self.health.degraded(problem),
+                None => self.health.healthy(Self::ACTIVITY),
+            }
+        }
+
+        self.latest.sweep(self.arguments.gc_frequency);
+        self.chunks.sweep(Instant::now(), self.arguments.gc_frequency);
+        self.collisions.lock().sweep();
+        self.target_info.lock().sweep();
+    }
+
+    fn convert_all(&self, exports: &[Part], owners: &Owners) {
+        exports.iter().flat_map(Part::resources).for_each(|group| self.convert(&group, owners.is_shared()));
+    }
+
+    /// Forwards the samples of one resource. If it `is_shared`, its owner writes `target_info`.
+    fn convert(&self, group: &ResourceGroup<'_>, is_shared: bool) {
+        self.forward(self.batch(group, |hash| {
+            let mut target_info = self.target_info.lock();
+            let is_due = target_info.record_export(hash);
+            if is_due && is_shared {
+                target_info.defer(&group.resource());
+            }
+            is_due && !is_shared
+        }));
+    }
+
+    fn forward(&self, batch: Option<Batch>) {
+        if let Some((next, batch)) = self.next.get().zip(batch) {
+            next.consume(batch);
+        }
+    }
+
+    /// Converts the metrics of one resource to a batch of samples. `has_target_info` gets the resource's hash.
+    fn batch(&self, group: &ResourceGroup<'_>, has_target_info: impl FnOnce(u64) -> bool) -> Option<Batch> {
+        let resource = Resource::new(&group.resource(), &self.arguments);
+        let now = wall_clock::since(UNIX_EPOCH).as_millis() as i64;
+        let mut rows = Rows::new(&self.arguments, &resource, now);
+        if self.arguments.include_target_info && has_target_info(resource.hash) {
+            rows.target_info();
+        }
+        group.scopes().for_each(|scope| rows.scope(&scope));
+        if rows.dropped > 0 {
+            self.dropped.inc_by(rows.dropped);
+            self.recorder.count(Kind::Metrics, rows.dropped as usize);
+            self.health.degraded(UNSUPPORTED);
+        }
+
+        let Rows { mut rows, keys, .. } = rows;
+        self.drop_out_of_order(group, &mut rows);
+        let timestamp = rows.last()?.time;
+
+        let order = series::sorted_order(&rows, &keys);
+        let sorted = || order.iter().map(|index| &rows[*index as usize]);
+        let layout = Arc::new(series::layout(&self.chunks, &rows, &order));
+        let values: Arc<[f64]> =
+            sorted().map(|row| if row.is_stale { STALE_NAN } else { row.value }).collect();
+
+        let mut batch = Batch::new(resource.hash, layout, timestamp, values);
+        if rows.iter().any(|row| row.time != timestamp) {
+            batch.timestamps = Some(sorted().map(|row| row.time).collect());
+        }
+        Some(batch.with_details(take_details(&mut rows, &order)))
+    }
+
+    fn drop_out_of_order(&self, group: &ResourceGroup<'_>, rows: &mut Vec<Row<'_>>) {
+        let mut last_point = None;
+        let samples = self.latest.drop_out_of_order(rows, |row| {
+            // A histogram or summary has several consecutive rows, but is one dropped item.
+            if last_point.replace(row.point_key) != Some(row.point_key) {
+                self.recorder.count(Kind::Metrics, 1);
+                dropped::publish_out_of_order(&self.recorder, group, row);
+            }
+        });
+
+        self.out_of_order.inc_by(samples as u64);
+    }
+}
+
+/// Moves the histograms, exemplars and start times out of the rows, and numbers them by this `order`.
+fn take_details(rows: &mut [Row<'_>], order: &[u32]) -> Details {
+    let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
+
+    for (position, index) in (0_u32..).zip(order) {
+        let row = &mut rows[*index as usize];
+        histograms.extend(row.histogram.take().map(|histogram| (position, *histogram)));
+        exemplars.extend(row.exemplars.drain(..).map(|exemplar| (position, exemplar)));
+        created.extend(row.created.map(|created| (position, created)));
+    }
+    Details { histograms: histograms.into(), exemplars: exemplars.into(), created: created.into() }
+}
+
+#[cfg(test)]
+mod tests;
