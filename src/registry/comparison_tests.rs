@@ -10,7 +10,8 @@ type Test = (&'static str, &'static str);
 
 /// The kinds of monitor have one implementation, as have the sources of logs.
 const MONITORS: Test = ("tests/scenarios/kubernetes.rs", "nodes_share_service_monitor_targets");
-const LOGS: Test = ("tests/scenarios/pod_logs.rs", "nodes_share_logs_without_loss_or_duplicates_on_join_and_leave");
+const LOGS: Test =
+    ("tests/scenarios/pod_logs.rs", "nodes_share_logs_without_loss_or_duplicates_on_join_and_leave");
 const NGINX: Test = (
     "tests/scenarios/shared_receivers.rs",
     "nodes_with_different_tokens_share_nginx_but_those_with_different_tenants_do_not",
