@@ -47,6 +47,7 @@ fn related_data(related: Related) -> &'static str {
         Related::Instance => "spans of an instance",
         Related::Host => "reports of a host",
         Related::Series => "points of a series",
+        Related::Samples => "pushed samples of a series",
         Related::Job => "`target_info` of a resource, and all points of a job without instances,",
     }
 }

@@ -19,7 +19,7 @@ pub mod scrape;
 mod state_file;
 mod text_format;
 
-use component::{Input, Registration, Replicas, TransformComponent};
+use component::{Input, Registration, Related, Replicas, TransformComponent};
 use operator::{Operator, PodMonitor, Probe, ScrapeConfig, ServiceMonitor};
 use push_source::PushComponent;
 use sink::WriterComponent;
@@ -37,6 +37,6 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<Operator<ServiceMonitor>>(Replicas::Clustered(Input::Global)),
     Registration::of::<PushComponent<receive_http::ReceiveHttp>>(Replicas::Local),
     Registration::of::<TransformComponent<relabel::Relabel>>(Replicas::Local),
-    Registration::of::<WriterComponent<remote_write::RemoteWrite>>(Replicas::Local),
+    Registration::of::<WriterComponent<remote_write::RemoteWrite>>(Replicas::Routed(Related::Samples)),
     Registration::of::<scrape::Scrape>(Replicas::Clustered(Input::Targets)),
 ];

@@ -1,5 +1,5 @@
-//! What several replicas of the collector do with a component. The reference, the overview of clustering and
-//! the warnings about duplicated data all come from this declaration.
+//! What several replicas of the collector do with a component. The reference and the overview of
+//! clustering come from this declaration.
 
 /// The behavior of a component that every node of a cluster runs with the same configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,6 +52,8 @@ pub enum Related {
     Host,
     /// All points of a series.
     Series,
+    /// The pushed samples of a series, which its receiver needs in order.
+    Samples,
     /// The resources of a job, and its points if they have no instance.
     Job,
 }

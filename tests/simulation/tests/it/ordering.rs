@@ -241,7 +241,7 @@ fn node_with_another_destination_keeps_its_pushes_and_delays_nothing() {
 
 #[test]
 fn pushes_stay_on_their_node_if_order_is_not_wanted() {
-    for (writer, endpoint) in [("forward_pushed_samples = false", ""), ("", "accepts_out_of_order = true")] {
+    for (writer, endpoint) in [("clustering { enabled = false }", ""), ("", "accepts_out_of_order = true")] {
         let outcome = run(1, config("database", writer, endpoint), async |_| {});
 
         assert!(outcome.forwarded == 0.0 && !outcome.rejected.is_empty(), "{}", outcome.log);

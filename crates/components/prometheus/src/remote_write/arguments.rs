@@ -24,17 +24,26 @@ const MESSAGE_2_0: &str = "io.prometheus.write.v2.Request";
 pub struct Arguments {
     /// Labels to add to series that do not already have them.
     pub external_labels: BTreeMap<String, String>,
-    /// In a cluster, whether each pushed sample goes to the node that owns its series, which keeps the series
-    /// in order. If `false`, each node sends the samples that it receives, without waiting for other nodes. It
-    /// has no effect if all endpoints set `accepts_out_of_order`. Not available in Alloy.
-    #[syntax(default = true)]
-    pub forward_pushed_samples: bool,
     /// A destination for metrics. Each endpoint has its own queue.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,
     /// Retention of unsent samples. Each endpoint stores them in its `disk_queue`.
     #[syntax(block)]
     pub wal: Wal,
+    /// Determines whether the nodes of a cluster send the pushed samples of each series from one of them, which
+    /// keeps them in order. It has no effect if all endpoints set `accepts_out_of_order`.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
+}
+
+/// Overrides which nodes of a cluster exchange pushed samples. Without this block, those with the same
+/// destinations and labels do.
+#[derive(Block, Clone, Debug, PartialEq)]
+pub struct Clustering {
+    /// With `true`, all nodes with this setting do, and the samples get the external labels of their owner. With
+    /// `false`, this node sends the pushed samples that it receives, without waiting for other nodes.
+    #[syntax(required)]
+    pub enabled: bool,
 }
 
 /// A destination for metrics. Each endpoint has its own queue.

@@ -46,6 +46,9 @@ use post::Poster;
 use sent::{SentSeries, WriterRegistry};
 use series::ActiveSeries;
 
+/// The [`PushGroup`] of all nodes that enable `clustering`.
+const EXPLICIT_GROUP: u64 = 0;
+
 /// Exports of `prometheus.remote_write`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Exports {
@@ -236,8 +239,11 @@ impl Writer for RemoteWrite {
         self.moved.iter().for_each(|moved| moved.set_labels(&arguments.external_labels));
 
         let needs_order = arguments.endpoint.iter().any(|endpoint| !endpoint.accepts_out_of_order);
-        let group = self.footprint.get().group(self.is_on_one_host).map(|group| group.0);
-        *self.push_group.lock() = group.filter(|_| needs_order && arguments.forward_pushed_samples);
+        let group = match &arguments.clustering {
+            Some(block) => block.enabled.then_some(EXPLICIT_GROUP),
+            None => self.footprint.get().group(self.is_on_one_host).map(|group| group.0),
+        };
+        *self.push_group.lock() = group.filter(|_| needs_order);
     }
 
     async fn close(&self) {
