@@ -148,7 +148,7 @@ fn rules_escape_names_and_values() {
     let selection = Selection { job: "a\"`\n".to_owned(), label: "k8s.pod".to_owned(), ..by_metric("m.n") };
     let dropped = rules::drop_rule(&selection);
     assert!(dropped.contains(r#""m\\.n;a\"`\n;.+""#), "{dropped}");
-    let aggregated = rules::aggregate_rule(&selection, &Summary::default(), false);
+    let aggregated = rules::aggregate_rule(&selection, &Summary::default());
     assert!(aggregated.contains(r#"\"k8s.pod\"!=\"\"}""#), "{aggregated}");
     assert!(syntax::format("rule", &dropped).is_ok() && syntax::format("rule", &aggregated).is_ok());
 }
