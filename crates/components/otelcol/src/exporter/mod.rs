@@ -260,7 +260,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let mut settings = target.queue.clone();
         if self.relay.is_some() && target.can_be_relayed() {
             // Relaying divides each batch among the nodes, which would multiply the requests.
-            settings.batch.get_or_insert_default();
+            settings.batch = settings.batch.or_else(Block::defaults);
         }
         let mut config = settings.config(target.kind, target.url.as_written(), dir, &target.retry);
         if target.is_serial() {
