@@ -227,3 +227,24 @@ fn series_that_every_node_has_count_once_in_a_budget() {
         assert_eq!(cluster.totals.series_count(), 3 * SERIES + COUNTERS, "{}", log.text());
     });
 }
+
+#[test]
+fn surviving_replica_keeps_writing_totals_without_interval() {
+    virtual_time::run(Duration::ZERO, async |log| {
+        let within_scrape =
+            aggregate(15, "").replace("interval          = \"15s\"", "").replace("\"instance\", ", "");
+        let cluster = cluster_with(&[scrape("prometheus.aggregate", 15, ""), within_scrape]);
+        let config = cluster.traces().config.lock().clone();
+
+        *cluster.traces().config.lock() = config.replace("receiver.invalid", "other.invalid");
+        cluster.start(NodeNumber(1)).await.unwrap();
+        *cluster.traces().config.lock() = config;
+        cluster.start(NodeNumber(2)).await.unwrap();
+        sleep(MINUTE).await;
+
+        cluster.kill(NodeNumber(1)).await.unwrap();
+        sleep(3 * MINUTE).await;
+
+        assert!(cluster.totals.rate(STEADY, 60_000, now_ms()) > 0.0, "{}", log.text());
+    });
+}

@@ -319,3 +319,53 @@ fn move_ends_the_series_that_an_external_label_of_the_node_gave_a_target() {
         }
     });
 }
+
+#[test]
+fn aggregate_that_works_alone_gets_all_targets() {
+    let others = r#"prometheus.aggregate "alone" {
+        forward_to = [prometheus.remote_write.out.receiver]
+        rule {
+            match    = "missing"
+            interval = "15s"
+            outputs  = ["sum"]
+        }
+        clustering { enabled = false }
+    }
+    prometheus.scrape "own" {
+        targets         = [{ __address__ = "target-12:80" }]
+        forward_to      = [prometheus.aggregate.alone.receiver]
+        scrape_interval = "15s"
+    }"#;
+
+    run(&[Config { others, ..PLAIN }; 2], async |cluster| {
+        assert_eq!(scrapers(cluster, TARGETS + 1).await[TARGETS], ["node-1", "node-2"]);
+    });
+}
+
+#[test]
+fn limit_of_a_replica_pair_is_no_mismatch() {
+    let others = r#"prometheus.limit "teams" {
+        forward_to = [prometheus.remote_write.out.receiver]
+        label      = "job"
+        max_series = 10
+    }"#;
+
+    run(&[Config { others, ..PLAIN }, Config { others, site: "b", ..PLAIN }], async |cluster| {
+        assert_no_mismatch(cluster, 2).await;
+    });
+}
+
+#[test]
+fn failing_discovery_does_not_keep_a_node_from_the_targets_that_only_it_has() {
+    let own = Vec::from_iter((12..20).map(|target| format!(r#"{{ __address__ = "target-{target}:80" }}"#)));
+    let targets = &format!("array.concat({DISCOVERED}, [{}])", own.join(", "));
+
+    run(&[PLAIN; 3], async |cluster| {
+        cluster.begin(Fault::StaleDiscovery(NodeNumber(2)));
+        wait(30).await;
+        Config { targets, ..PLAIN }.reload(cluster, 2).await;
+
+        wait(30).await;
+        assert_eq!(scrapers(cluster, 20).await[TARGETS..], [["node-2"]; 8]);
+    });
+}

@@ -128,3 +128,30 @@ fn idle_series_yield_while_the_process_is_short_of_memory() {
     BUDGET.observe(1 << 30);
     assert_eq!(series_after_yielding(), [(3, false)]);
 }
+
+#[test]
+fn instance_has_the_attributes_of_its_latest_process() {
+    static BUDGET: memory::Budget = memory::Budget::new(1 << 20);
+    let fixture = Fixture::new(&BUDGET);
+
+    for version in [Some("1"), Some("2"), None] {
+        let pairs = [("service.name", Some("db")), ("service.instance.id", Some("0")), ("version", version)];
+        let attributes = pairs
+            .iter()
+            .filter_map(|(key, text)| Some(json!({"key": key, "value": {"stringValue": (*text)?}})));
+        let resource =
+            json!({"resource": {"attributes": Vec::from_iter(attributes)}, "scopeSpans": [{"spans": [{}]}]});
+
+        let bytes =
+            otlp::from_json(Kind::Traces, json!({"resourceSpans": [resource]}).to_string().as_bytes());
+        fixture
+            .connector
+            .apply(Telemetry::validate(Kind::Traces, bytes.unwrap().into()).unwrap(), &fixture.next);
+    }
+
+    let state = fixture.connector.state.lock();
+    let versions = state.resources.values().map(|series| {
+        Resource::new(&series.resource_message).attributes().get("version").unwrap().to_text().into_owned()
+    });
+    assert_eq!(Vec::from_iter(versions), ["2"]);
+}
