@@ -25,6 +25,7 @@ use tokio::sync::Semaphore;
 
 use super::datagrams::Sockets;
 use super::listeners::Listeners;
+use super::pending::PendingPushes;
 use super::rejection::Rejection;
 
 /// How often the component reports its health.
@@ -145,6 +146,8 @@ pub struct PushState<P: Push> {
     /// The reason why the last request was rejected, if none has been accepted since.
     backpressure: Mutex<Option<Capacity>>,
     supervisor: Supervisor,
+    /// Set only in a cluster.
+    pending_pushes: Option<Arc<PendingPushes>>,
 }
 
 impl<P: Push> PushState<P> {
@@ -184,6 +187,14 @@ impl<P: Push> PushState<P> {
     pub fn forward<T>(&self, forward: impl FnOnce() -> T) -> Result<T, Rejection> {
         let (result, is_rejected) = detect_rejection(forward);
         if is_rejected { Err(Rejection::Downstream(Capacity::Blocked)) } else { Ok(result) }
+    }
+
+    /// Waits until the samples of a request have reached the nodes that own them, so that the sender's next
+    /// request cannot overtake them.
+    pub async fn wait_for_owners(&self) {
+        if let Some(pending_pushes) = &self.pending_pushes {
+            pending_pushes.wait().await;
+        }
     }
 
     /// Reads a body of at most `limit` bytes, within the memory budget that all requests share.
@@ -291,6 +302,7 @@ impl<P: Push> Component for PushComponent<P> {
             large_body_permits: Semaphore::new(MAX_CONCURRENT_LARGE_BODIES),
             backpressure: Mutex::default(),
             supervisor: setup.supervisor().clone(),
+            pending_pushes: setup.services().get(),
         });
         let metrics =
             ServerMetrics::register(P::METRICS_PREFIX, setup.registry()).map_err(BuildError::new)?;

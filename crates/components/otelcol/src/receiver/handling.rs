@@ -346,6 +346,9 @@ impl TransportOptions {
         let outcome = Self::forward(push_state, telemetry, origin, hash, ack_timeout).await;
         state.count(kind, self.transport, items, outcome.is_ok());
         outcome?;
+        if kind == Kind::Metrics {
+            push_state.wait_for_owners().await;
+        }
 
         // A rejected request is retried, so its invalid items are counted only now.
         skipped.report(&state.invalid);

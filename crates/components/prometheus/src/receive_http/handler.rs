@@ -43,8 +43,8 @@ pub(super) async fn handle(server: Arc<PushState<ReceiveHttp>>, request: Request
     }
 
     let result = write(&server, request).await;
-    if let Some(pending_pushes) = server.push.pending_pushes.as_ref().filter(|_| result.is_ok()) {
-        pending_pushes.wait().await;
+    if result.is_ok() {
+        server.wait_for_owners().await;
     }
 
     result.unwrap_or_else(|rejection| {

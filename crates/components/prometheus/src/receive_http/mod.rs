@@ -22,7 +22,6 @@ use net::server::{HttpServerConfig, Reply, RequestBody};
 use push_source::{Push, PushState};
 use syntax::Block;
 
-use crate::remote_write::PendingPushes;
 pub use arguments::Arguments;
 use decoder::{RequestDecoder, Version};
 use deduplication::RequestCache;
@@ -35,8 +34,6 @@ pub struct ReceiveHttp {
     accepted_versions: ArcSwap<[bool; 2]>,
     metrics: Metrics,
     request_cache: RequestCache,
-    /// Set only in a cluster.
-    pending_pushes: Option<Arc<PendingPushes>>,
     /// When rejected series were last logged, in milliseconds since the epoch.
     last_logged_ms: AtomicU64,
 }
@@ -61,14 +58,7 @@ impl Push for ReceiveHttp {
         setup.registry().register(Box::new(decoder_metrics)).map_err(BuildError::new)?;
         let accepted_versions = ArcSwap::from_pointee(accepted_versions(arguments));
         let request_cache = RequestCache::new();
-        Ok(Self {
-            decoder,
-            accepted_versions,
-            metrics,
-            request_cache,
-            pending_pushes: setup.services().get(),
-            last_logged_ms: AtomicU64::new(0),
-        })
+        Ok(Self { decoder, accepted_versions, metrics, request_cache, last_logged_ms: AtomicU64::new(0) })
     }
 
     fn servers(arguments: &Arguments) -> Vec<HttpServerConfig> {

@@ -37,12 +37,12 @@ use tokio::runtime::Handle;
 pub use arguments::Arguments;
 use arguments::Endpoint;
 use destination::Destination;
-pub use forwarding::PendingPushes;
 use forwarding::{Forwarding, ForwardingMetrics, PushGroup};
 use moved_series::MovedSeries;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
+pub use push_source::PendingPushes;
 use sent::{SentSeries, WriterRegistry};
 use series::ActiveSeries;
 

@@ -6,7 +6,6 @@
 
 mod messages;
 mod outbox;
-mod pending;
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, UNIX_EPOCH};
@@ -17,6 +16,7 @@ use model::Batch;
 use model::flow::{Capacity, Consume, Downstream as _, Samples, Visitor};
 use parking_lot::{Mutex, RwLock};
 use prometheus::{IntCounter, IntGauge};
+use push_source::PendingPushes;
 use remote_write::{EnqueueError, FrameWriter, QueuedBatch, Receiver, Reply, Router, shared_push_source};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -25,7 +25,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use messages::{ForwardCall, Frame};
 use outbox::{Entry, Outbox, Shipment};
-pub use pending::PendingPushes;
 
 /// An owner rejects a frame after this time, as when it resumes from a pause. By then, the samples may have
 /// gone to another node.

@@ -8,11 +8,10 @@ use std::time::Duration;
 
 use cluster::{Peer, State};
 use pacing::{Backoff, Jitter};
+use push_source::PushTicket;
 use remote_write::{FrameWriter, Payload as _, QueuedBatch};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-use super::pending::Ticket;
 
 /// A request is full when its batches take this much memory.
 const MAX_SHIPMENT_BYTES: usize = 4 << 20;
@@ -31,7 +30,7 @@ pub(super) struct Entry {
     /// See [`QueuedBatch::arriving_by`]. By the clock of this node.
     arrives_by: i64,
     bytes: usize,
-    _ticket: Ticket,
+    _ticket: PushTicket,
 }
 
 impl Entry {
@@ -84,7 +83,7 @@ impl Outbox {
         !self.sources.contains_key(&source) && remote_owner(&self.links, source, members).is_none()
     }
 
-    pub fn push(&mut self, batch: QueuedBatch, arrives_by: i64, ticket: Ticket) {
+    pub fn push(&mut self, batch: QueuedBatch, arrives_by: i64, ticket: PushTicket) {
         let bytes = batch.bytes();
         self.bytes += bytes;
         self.sources.entry(batch.source()).or_default().waiting.push_back(Entry {

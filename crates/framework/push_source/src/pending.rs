@@ -17,7 +17,7 @@ struct Tickets {
 }
 
 /// Counts a batch as pending until it is dropped.
-pub(super) struct Ticket {
+pub struct PushTicket {
     number: u64,
     pushes: PendingPushes,
 }
@@ -32,7 +32,9 @@ impl PendingPushes {
         let _ = self.0.subscribe().wait_for(is_done).await;
     }
 
-    pub(super) fn begin(&self) -> Ticket {
+    /// Counts one more batch as pending.
+    #[must_use]
+    pub fn begin(&self) -> PushTicket {
         let mut number = 0;
         self.0.send_if_modified(|tickets| {
             number = tickets.next;
@@ -40,11 +42,11 @@ impl PendingPushes {
             tickets.open.insert(number);
             false
         });
-        Ticket { number, pushes: self.clone() }
+        PushTicket { number, pushes: self.clone() }
     }
 }
 
-impl Drop for Ticket {
+impl Drop for PushTicket {
     fn drop(&mut self) {
         self.pushes.0.send_if_modified(|tickets| {
             let was_first = tickets.open.first() == Some(&self.number);
