@@ -1,7 +1,7 @@
 //! `otelcol.processor.batch`: batches telemetry by size and time.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use component::{Buffering, BuildError, Fanout, Flush, Parts, Setup, Transform};
 use model::Receipt;
@@ -10,6 +10,7 @@ use otlp::{Kind, Origin, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntGauge};
 use syntax::Block;
+use tokio::time::Instant;
 
 use crate::batch_limit::BatchLimit;
 use crate::output::DebugMetrics;

@@ -1,6 +1,6 @@
 //! `otelcol.processor.interval`: periodically forwards the latest point of each series.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use byte_reader::ByteReader as _;
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use otlp::{
 };
 use parking_lot::Mutex;
 use syntax::Block;
+use tokio::time::Instant;
 
 use super::streams::{Streams, has_temporality, is_monotonic};
 use crate::clustering::message::{self, MessageError, MovedState};
