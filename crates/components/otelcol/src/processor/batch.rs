@@ -69,7 +69,7 @@ const BYTE_BUCKETS: &[f64] = &[
 pub struct Arguments {
     /// Maximum time to wait for a batch to fill. With 0, data is forwarded immediately and only split by
     /// `send_batch_max_size`. A batch is also sent immediately if its client waits for an exporter, as with
-    /// `wait_for_result` or `storage`, or for the node of a cluster that owns the data.
+    /// `wait_for_result` or `storage`, or for the node of a cluster that owns its metrics.
     #[syntax(default = Duration::from_millis(200))]
     pub timeout: Duration,
     /// Number of spans, data points or log records that triggers sending a batch before `timeout`.
@@ -166,7 +166,9 @@ impl Transform for Batch {
         let kind = telemetry.kind();
         // Unless something downstream needs the receipt, an acknowledgement only means that the data is in
         // memory. Every queue holds replayable receipts, because they advance a file position or an offset.
-        let needs_receipt = next.needs_receipt(kind);
+        // Only metrics need the order that waiting for a route gives.
+        let needs_receipt =
+            if kind == Kind::Metrics { next.needs_receipt(kind) } else { next.is_durable(kind) };
         let mut full = Vec::new();
         let mut pending = self.pending.lock();
         for part in telemetry.into_parts() {
