@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use component::{Buffering, BuildError, Fanout, Flush, FootprintCell, Services, Setup, Transform};
-use model::flow::{Capacity, Consume, Visitor};
+use model::flow::{Capacity, Consume, Downstream as _, Visitor};
 use otlp::{Kind, Otlp, Telemetry};
 
 use super::forwarder::{Forwarder, Instance};
@@ -20,6 +20,7 @@ use crate::{Consumer, Exports};
 /// The input of an exporter in a cluster.
 pub(crate) struct Relay {
     forwarder: Forwarder<PassThrough>,
+    owner: Arc<PassThrough>,
     /// The exporter's queues on this node.
     queues: Fanout<Otlp>,
     batch_limits: Arc<BatchLimits>,
@@ -38,6 +39,7 @@ impl Relay {
     ) -> Result<Self, BuildError> {
         let receiver = Consumer::new(setup.id());
         receiver.fill(queues);
+        let owner = Arc::new(PassThrough { queues: receiver.clone() });
         // The data stays within the component, so it must not appear in the metrics of its output.
         let unobserved = Setup::detached(setup.id(), setup.data_path(), Services::default());
 
@@ -45,6 +47,7 @@ impl Relay {
             is_on_one_host: cluster.is_on_one_host(),
             forwarder: Forwarder::new(cluster, setup)?,
             queues: Fanout::new(vec![receiver], &unobserved).map_err(BuildError::new)?,
+            owner,
             batch_limits,
             footprint: setup.services().get::<FootprintCell>().as_deref().cloned().unwrap_or_default(),
             is_forwarding: AtomicBool::new(false),
@@ -55,8 +58,7 @@ impl Relay {
     pub fn configure(&self, clustering: Option<&Clustering>) {
         let terms = Terms::new(clustering, self.footprint.get().group(self.is_on_one_host));
 
-        self.forwarder
-            .activate(Instance { transform: Arc::new(PassThrough), next: self.queues.clone() }, terms);
+        self.forwarder.activate(Instance { transform: self.owner.clone(), next: self.queues.clone() }, terms);
         self.is_forwarding.store(terms.is_some(), Relaxed);
     }
 
@@ -77,14 +79,18 @@ impl Consume<Otlp> for Relay {
         let is_replayable = telemetry.parts().iter().any(|part| part.receipt.is_replayable());
 
         if self.forwards(telemetry.kind()) && !is_replayable {
-            self.forwarder.apply(telemetry, &PassThrough, &self.queues);
+            self.forwarder.apply(telemetry, &self.owner, &self.queues);
         } else {
             self.queues.consume(telemetry);
         }
     }
 
     fn walk(&self, kind: Kind, visitor: &mut dyn Visitor) {
-        if self.forwards(kind) && self.forwarder.is_full() {
+        // A full queue has its own policy, which may keep the sender's other exporters going.
+        if self.forwards(kind)
+            && self.forwarder.is_full()
+            && self.queues.capacity(kind) == Capacity::Available
+        {
             visitor.gate(&Capacity::Blocked);
         }
         // A waiting sender would make a batch processor send at once, and multiply the backend's requests.
@@ -96,7 +102,9 @@ impl Consume<Otlp> for Relay {
 }
 
 /// The work of an owner, which has no state.
-struct PassThrough;
+struct PassThrough {
+    queues: Consumer,
+}
 
 impl Transform for PassThrough {
     const NAME: &'static str = "otelcol.exporter";
@@ -105,8 +113,8 @@ impl Transform for PassThrough {
     type Arguments = Clustering;
     type Exports = Exports;
 
-    fn new(_: &Clustering, _: &Setup) -> Result<Self, BuildError> {
-        Ok(Self)
+    fn new(_: &Clustering, setup: &Setup) -> Result<Self, BuildError> {
+        Ok(Self { queues: Consumer::new(setup.id()) })
     }
 
     fn outputs(_: &Clustering) -> Vec<Consumer> {
@@ -139,6 +147,8 @@ impl Routed for PassThrough {
     }
 
     fn take_foreign(&self, _: &dyn Fn(RoutingKey) -> bool) -> Vec<Infallible> {
+        // What waits for a batch to fill must leave before the next owner sends newer points.
+        self.queues.flush_all(Kind::Metrics);
         Vec::new()
     }
 

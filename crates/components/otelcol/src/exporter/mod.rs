@@ -165,7 +165,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
     type Delivery = RunningEndpoint;
 
     fn new(
-        arguments: &E::Arguments,
+        _: &E::Arguments,
         setup: &Setup,
         outputs: Arc<Outputs<Otlp>>,
     ) -> Result<(Self, impl Consume<Otlp> + 'static), BuildError> {
@@ -189,9 +189,11 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 
         let transfers = Transfers::new(setup);
         let kafka_histories = Mutex::default();
-        let writer = Self { router, transfers, relay, kafka_histories, batch_limits, kind: PhantomData };
-        writer.update(arguments);
-        Ok((writer, input))
+        Ok((Self { router, transfers, relay, kafka_histories, batch_limits, kind: PhantomData }, input))
+    }
+
+    fn started(&self, arguments: &E::Arguments) {
+        self.update(arguments);
     }
 
     fn update(&self, arguments: &E::Arguments) {

@@ -18,7 +18,7 @@ use component::{
     Admission as _, Bridge, Buffering as _, BuildError, Fanout, Flush, MetricsReceiver, PeerInput as _,
     Services, Setup, Transform as _,
 };
-use model::flow::{Capacity, Consume, Samples, Visitor};
+use model::flow::{Capacity, Consume, Downstream as _, Samples, Visitor};
 use otlp::{Kind, Otlp, ResourceGroup, Telemetry};
 use parking_lot::Mutex;
 use syntax::Block;
@@ -151,7 +151,10 @@ impl Bridge for Prometheus {
     }
 
     fn walk(&self, visitor: &mut dyn Visitor) {
-        if self.routed.capacity() == Capacity::Blocked {
+        // A full queue has its own policy, which may keep the sender's other exporters going.
+        if self.routed.capacity() == Capacity::Blocked
+            && self.outputs.capacity(Kind::Metrics) == Capacity::Available
+        {
             visitor.gate(&Capacity::Blocked);
         }
         if !self.has_resource_labels && self.routed.forwards(Kind::Metrics) {
