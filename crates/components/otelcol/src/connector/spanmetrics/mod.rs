@@ -85,7 +85,6 @@ struct State {
 struct ResourceSeries {
     resource_message: Vec<u8>,
     /// The number of attributes in that message.
-    attribute_count: usize,
     tenure: Tenure,
     last_used: Instant,
     calls: Table<u64>,
@@ -296,7 +295,6 @@ impl SpanMetrics {
         resource: &Resource<'_>,
     ) -> &'s mut ResourceSeries {
         let mut attributes = resource.attributes().to_vec();
-        let attribute_count = attributes.len();
         let key_names = &self.arguments.resource_metrics_key_attributes;
         // Resources with one `job` and `instance` would write the same series, as after a container's restart.
         let is_identified = key_names.is_empty() && has_instance_id(resource);
@@ -334,7 +332,6 @@ impl SpanMetrics {
         let resource_series = resources.entry(key).or_insert_with(|| ResourceSeries {
             tenure: Tenure::new(routing_key(&content)),
             resource_message: content,
-            attribute_count,
             charge,
             last_used: Instant::now(),
             calls: HashMap::new(),
@@ -342,8 +339,8 @@ impl SpanMetrics {
             events: HashMap::new(),
         });
 
-        // The first spans of a pod can lack the attributes that a processor adds.
-        if is_identified && attribute_count > resource_series.attribute_count {
+        // The first spans of a pod can lack the attributes that a processor adds, and a restart changes some.
+        if is_identified && !resource_series.has_attributes_of(resource) {
             resource_series.replace_resource(tenant, resource);
         }
         resource_series.last_used = Instant::now();
@@ -555,7 +552,13 @@ impl ResourceSeries {
 
         charge.resize(RESOURCE_BYTES + tenant.heap_bytes() + 3 * resource.content().len());
         self.resource_message = resource.content().to_vec();
-        self.attribute_count = resource.attributes().encoded().count();
+    }
+
+    fn has_attributes_of(&self, resource: &Resource<'_>) -> bool {
+        let stored = Resource::new(&self.resource_message);
+        let is_stored = |attribute| stored.attributes().encoded().any(|other| other == attribute);
+
+        stored.content() == resource.content() || resource.attributes().encoded().all(is_stored)
     }
 
     /// Returns the number of series.
