@@ -29,7 +29,13 @@ pub(crate) fn derive(
         Kind::Component(registration) => {
             // Each target has its own key, which includes its labels.
             let is_source = registration.replicas == Replicas::Clustered(Input::Targets);
-            collector.body(&node.block.body, node.kind.schema(), is_source.then_some("targets"));
+            if registration.replicas == Replicas::Combined {
+                // An edit of its budgets or rules, even in a file, must not give its results a second writer.
+                let outputs = node.block.body.attribute("forward_to");
+                outputs.into_iter().for_each(|outputs| collector.expression(&outputs.value));
+            } else {
+                collector.body(&node.block.body, node.kind.schema(), is_source.then_some("targets"));
+            }
             registration.declare_footprint(arguments, &mut collector.footprint);
 
             // Enrichment from the targets of a local Docker daemon or kubelet reads the own host.

@@ -28,7 +28,8 @@ use aggregate::{Aggregator, Participation, Rules, Settings};
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, Clock, Cluster, LostNodePolicy, Majority, MajorityWatch};
 use component::{
-    BuildError, Component, Context, Event, Fanout, MetricsReceiver, RunError, Setup, Stop, TestDoubles,
+    BuildError, Component, Context, Event, Fanout, Footprint, Locality, MetricsReceiver, RunError, Setup,
+    Stop, TestDoubles,
 };
 use parking_lot::Mutex;
 use scrape::TargetRegistry;
@@ -96,6 +97,13 @@ impl Component for Aggregate {
     const NAME: &'static str = "prometheus.aggregate";
     type Arguments = Arguments;
     type Exports = Exports;
+
+    /// Without its peers, the component needs all series, so the sources in front of it must not be shared.
+    fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
+        if arguments.clustering.as_ref().is_some_and(|clustering| !clustering.enabled) {
+            footprint.restrict(Locality::Node);
+        }
+    }
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let cluster = setup.services().get::<Cluster>().as_deref().cloned();
@@ -336,9 +344,11 @@ impl Aggregate {
         let is_excluded = is_clustered && self.majority.is_lost();
         let participation = if is_excluded { Participation::Excluded } else { Participation::Active };
 
+        let is_cut_off = self.majority != Majority::Held && !self.is_alone_in_group();
+
         let mut aggregator = self.shared.aggregator.lock();
         aggregator.set_participation(participation, now);
-        aggregator.set_cut_off(self.majority != Majority::Held);
+        aggregator.set_cut_off(is_cut_off);
         drop(aggregator);
 
         if !is_clustered || is_excluded == was_excluded {
@@ -360,7 +370,7 @@ impl Aggregate {
         let (reports, pending_bytes) = (aggregator.take_reports(), aggregator.pending_bytes());
         let rules = aggregator.rules();
         let is_clustered = self.partitions.is_clustered();
-        let needs_majority = is_clustered || aggregator.has_assigned_targets();
+        let needs_majority = is_clustered || (aggregator.has_assigned_targets() && !self.is_alone_in_group());
         drop(aggregator);
 
         self.status.record(reports, now);

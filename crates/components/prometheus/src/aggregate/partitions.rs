@@ -39,6 +39,7 @@ impl Partitions {
             shared.cluster.as_ref().filter(|_| is_clustered).map(|cluster| cluster.claims(&shared.scope()));
         if let Some(claims) = &claims {
             claims.set_kind(KeyKind::Partition);
+            claims.allow_different_keys(shared.reach().is_group());
             let weak = Arc::downgrade(&shared);
             claims.set_weigher(move || {
                 let Some(shared) = weak.upgrade() else { return Vec::new() };

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::ledger::{Grant, Report};
 use super::limiter::Limiter;
 use crate::admissions::{ProcessId, running_processes};
+use crate::reach::Reach;
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// After a restart, the other nodes get this long to join. Their stored series would otherwise look like
@@ -83,11 +84,14 @@ pub(super) fn join(
     start: Start,
 ) -> impl Future<Output = ()> + Send + use<> {
     let call = LedgerCall { scope: scope.to_owned() };
+    let mut leadership = match limiter.reach {
+        Reach::Group(group) => Leadership::in_group(cluster, scope, group.0),
+        Reach::Node | Reach::Cluster => Leadership::new(Some(cluster), scope),
+    };
     let member = Arc::new(Member { cluster: cluster.clone(), call, limiter });
     let weak = Arc::downgrade(&member);
     cluster.calls().serve(&member.call, move |request| std::future::ready(respond(&weak, &request)));
 
-    let mut leadership = Leadership::new(Some(cluster), scope);
     async move {
         if start == Start::Restored {
             tokio::time::sleep(RESTART_DELAY).await;

@@ -121,10 +121,13 @@ impl Aggregator {
             }
             // A scrape has one output, which is computed from its current samples.
             Kind::Scrape if is_old(batch) => skip(&input, earlier, Problem::OldTimestamp, report),
-            Kind::Scrape => match rival {
-                Some(problem) => skip(&input, earlier, problem, report),
-                None => outputs = first.aggregate_scrape(source, &input, report),
-            },
+            Kind::Scrape => {
+                match rival {
+                    Some(problem) => skip(&input, earlier, problem, report),
+                    None => outputs = first.aggregate_scrape(source, &input, report),
+                }
+                self.needs_peers |= rule.has_scrape_total() && slot.is_assigned;
+            }
             // Only the markers of a scrape list its live series, so these end the target.
             Kind::Window(_) if is_markers(batch) && batch.live_layouts.is_none() => {
                 first.end_target(source, slot)

@@ -7,7 +7,8 @@ use crate::partition::Emit;
 
 impl Aggregator {
     /// Whether other nodes with the same rules would add to the same groups: a rule with interval has matched
-    /// pushed series or those of an assigned target, or has removed `instance`.
+    /// pushed series or those of an assigned target, or has removed `instance`. So would they to the totals of an
+    /// assigned target.
     #[must_use]
     pub fn needs_peers(&self) -> bool {
         self.needs_peers
