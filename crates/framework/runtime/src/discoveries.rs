@@ -61,7 +61,8 @@ fn needed_by(graph: &Graph, is_selected: fn(&Node) -> bool) -> Vec<&Node> {
     needed
 }
 
-/// Returns the components that share work, among `sources` and those that depend on them.
+/// Returns the clustered components among `sources` and those that depend on them. Without the block, a
+/// component may have targets that no peer has, so it must keep claiming them.
 pub(crate) fn clustered_dependents(graph: &Graph, sources: &[&str]) -> BTreeSet<String> {
     let mut affected: HashSet<&str> = sources.iter().copied().collect();
     let mut clustered = BTreeSet::new();
@@ -71,7 +72,7 @@ pub(crate) fn clustered_dependents(graph: &Graph, sources: &[&str]) -> BTreeSet<
         if node.dependencies.iter().any(|dependency| affected.contains(&*dependency.id)) {
             affected.insert(&node.id);
         }
-        if affected.contains(&*node.id) && shares_work(node) {
+        if affected.contains(&*node.id) && is_clustered(node) {
             clustered.insert(node.id.to_string());
         }
     }
