@@ -32,6 +32,14 @@ pub struct LostNode {
     pub backlogs: Backlogs,
 }
 
+impl LostNode {
+    /// Returns whether its process may still exist. A node that is lost sooner has refused connections.
+    #[must_use]
+    pub fn may_be_paused(&self) -> bool {
+        self.silent_for.saturating_sub(self.ago) > Duration::from_secs(5)
+    }
+}
+
 /// The last known state of a lost node.
 struct Loss {
     addr: SocketAddr,

@@ -27,8 +27,6 @@ use super::routes::Routes;
 const MOVE_DELAY: Duration = Duration::from_secs(1);
 /// The interval at which an owner that waits for its peers polls them.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A member that is lost after a shorter silence has refused connections, so its process has exited.
-const MIN_SILENCE: Duration = Duration::from_secs(5);
 
 const ABSENT_PEERS: &str = "some nodes do not run this component with clustering enabled, so the data that they \
     receive is processed apart; give all nodes the same configuration and release";
@@ -159,11 +157,9 @@ impl<T: Routed> Driver<T> {
             } else if self.members.binary_search_by(|peer| peer.name.as_str().cmp(name)).is_err() {
                 let lost = self.shared.cluster.lost_nodes().into_iter().find(|lost| lost.name == **name);
 
-                match lost.map(|lost| lost.silent_for.saturating_sub(lost.ago)) {
-                    Some(silence) if silence > MIN_SILENCE && may_wait && link.is_in_ring() => {
-                        link.keep_silent()
-                    }
-                    silence => link.end(silence.is_none()),
+                match lost {
+                    Some(lost) if lost.may_be_paused() && may_wait && link.is_in_ring() => link.keep_silent(),
+                    lost => link.end(lost.is_none()),
                 }
             }
         }

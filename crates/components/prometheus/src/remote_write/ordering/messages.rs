@@ -127,6 +127,9 @@ pub(super) struct Response {
     pub absent_since: Option<SystemTime>,
     /// The hash of the endpoint's destination.
     pub destination: u64,
+    /// See [`Requester::push_group`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub push_group: Option<u64>,
     /// All sources of the node's backlog, if they were requested and are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog_sources: Option<Vec<u64>>,
@@ -147,6 +150,7 @@ impl Response {
     pub(super) fn new(report: BacklogReport, absent: Vec<(String, Duration)>, destination: u64) -> Self {
         Self {
             destination,
+            push_group: None,
             backlog_sources: None,
             emptied_ms_ago: None,
             absent_since: None,

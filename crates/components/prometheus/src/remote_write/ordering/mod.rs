@@ -319,6 +319,7 @@ impl Endpoints {
                 }
 
                 let mut response = reporter.report(sources, requester);
+                response.push_group = *self.push_group.lock();
                 if list_backlog {
                     response.backlog_sources =
                         reporter.backlog_sources().map(|sources| reporter.concerning_peers(sources));

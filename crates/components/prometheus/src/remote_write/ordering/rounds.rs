@@ -9,6 +9,7 @@ use std::time::Duration;
 use cluster::{Peer, PeerError, REQUEST_TIMEOUT, State};
 use futures_util::future::join_all;
 use pacing::{Backoff, Jitter};
+use parking_lot::Mutex;
 use remote_write::{Activity, Coordinator, Decision, Delivery, EndpointQueue, PeerState, Round, Route};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
@@ -65,6 +66,8 @@ pub(super) struct OrderingTask {
     directory: PathBuf,
     wait: Duration,
     coordinator: Coordinator,
+    /// The peers whose last response had another push group. They have none of this node's pushed series.
+    other_groups: Mutex<BTreeSet<String>>,
     /// The nodes in the file of peers, and whether each is absent, once this process has written the file.
     saved_peers: Option<Vec<(String, bool)>>,
     /// When the current wait began, and whether it has been logged.
@@ -89,6 +92,7 @@ impl OrderingTask {
             directory: directory.to_owned(),
             wait,
             coordinator: Coordinator::new(wait),
+            other_groups: Mutex::default(),
             saved_peers: None,
             waiting: None,
         }
@@ -248,6 +252,7 @@ impl OrderingTask {
             let response = response.unwrap_or(Err(PeerError::TimedOut));
             let state = match response {
                 Ok(Reply::Oldest(mut response)) => {
+                    self.record_push_group(&peer.name, response.push_group);
                     let absent_backlogs = std::mem::take(&mut response.absent_backlogs);
                     self.reporter.witness.lock().inherit(absent_backlogs, Instant::now());
                     response.omit_transferred(requested_at.elapsed());
@@ -300,22 +305,45 @@ impl OrderingTask {
                 states.entry(name).or_insert(PeerState::Missing(ago, sources));
             }
         }
-        self.await_lost_pushes(round, &mut states);
+        self.await_lost_nodes(round, &mut states);
+        states.retain(|name, _| !self.is_unconcerned(name, round));
         Reports { states, is_own_destination_failing }
     }
 
-    /// Makes pushed sources wait for a lost node even if it was not behind. If it was only paused or restarts,
-    /// it sends what it has acknowledged in its last seconds, and until it has rejoined.
-    fn await_lost_pushes(&self, round: &Round, states: &mut BTreeMap<String, PeerState>) {
-        if round.pushed.is_empty() {
-            return;
-        }
+    fn record_push_group(&self, peer: &str, group: Option<u64>) {
+        let is_own = group == *self.peers.endpoints.push_group.lock();
+        let mut others = self.other_groups.lock();
 
-        // The coordinator ends the wait earlier, and reports that.
+        if is_own {
+            others.remove(peer);
+        } else if others.insert(peer.to_owned()) {
+            let (members, lost) = (self.peers.cluster.peers(), self.peers.cluster.lost_nodes());
+            let known = members.iter().map(|peer| &peer.name).chain(lost.iter().map(|node| &node.name));
+            let known = BTreeSet::from_iter(known);
+            others.retain(|name| known.contains(name));
+        }
+    }
+
+    /// Returns whether a round has only pushed sources, which that peer does not share.
+    fn is_unconcerned(&self, peer: &str, round: &Round) -> bool {
+        round.pushed.len() == round.sources.len() && self.other_groups.lock().contains(peer)
+    }
+
+    /// Waits for a lost node even if it was not behind. If it was only paused, it still sends the samples of
+    /// its last seconds. After a restart, it sends the pushed samples that it has acknowledged.
+    fn await_lost_nodes(&self, round: &Round, states: &mut BTreeMap<String, PeerState>) {
+        let pushed = Vec::from_iter(round.pushed.iter().map(|pushes| pushes.source));
+
         for node in self.peers.cluster.lost_nodes().into_iter().filter(|node| node.ago < self.wait) {
-            let missing = PeerState::Missing(node.silent_for, Some(Vec::new()));
+            let (awaited, missing_for) =
+                if node.may_be_paused() { (&round.sources, node.ago) } else { (&pushed, node.silent_for) };
+            if awaited.is_empty() {
+                continue;
+            }
+
+            let missing = PeerState::Missing(missing_for, Some(Vec::new()));
             if let PeerState::Missing(_, Some(sources)) = states.entry(node.name).or_insert(missing) {
-                sources.extend(round.pushed.iter().map(|pushes| pushes.source));
+                sources.extend(awaited);
             }
         }
     }
