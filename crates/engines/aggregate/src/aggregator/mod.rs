@@ -139,6 +139,8 @@ pub struct Aggregator {
     predecessor_lost_until: i64,
     /// Whether the state is that of a clean stop.
     is_restored: bool,
+    /// The latest window that a previous process has stored.
+    last_stored_window: i64,
     /// The memory for the groups of all rules, in each stage.
     group_memory: usize,
     next_expiry: i64,
@@ -173,6 +175,7 @@ impl Aggregator {
             started_at: now,
             predecessor_lost_until: 0,
             is_restored: false,
+            last_stored_window: i64::MIN,
             group_memory: usize::MAX,
             peers: BTreeMap::new(),
             announced_rules: BTreeMap::new(),
@@ -371,9 +374,11 @@ impl Aggregator {
 
         for state in &mut self.states {
             if let Some(partition) = state.partitions.get_mut(&index) {
-                // That peer may be the next owner, and could not continue from later timestamps.
+                // That peer may be the next owner, and could not continue from later timestamps. Stored windows
+                // get the timestamps that the previous process would have given them.
+                let is_stored = partition.next_open().is_some_and(|end| end <= self.last_stored_window);
                 let mut settings = self.settings;
-                if has_window_end_peer && partition.has_window_end_timestamps(settings.delay) {
+                if (has_window_end_peer || is_stored) && partition.has_window_end_timestamps(settings.delay) {
                     settings.timestamps = Timestamps::WindowEnd;
                 }
 

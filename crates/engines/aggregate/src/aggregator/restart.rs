@@ -32,6 +32,7 @@ impl Aggregator {
         for RuleState { rule, first, partitions, .. } in &mut self.states {
             let last_windows = partitions.values().filter_map(|partition| partition.output.last_open());
             let interrupted = last_windows.max().unwrap_or(0);
+            self.last_stored_window = self.last_stored_window.max(interrupted);
             let start = if first.sources().next().is_some() { Start::Restored } else { Start::Empty };
 
             for partition in partitions.values_mut() {
