@@ -8,7 +8,7 @@ pub enum Replicas {
     Local,
     /// Each node exports the targets of the input. The component that reads them shares the work.
     Exports(Input),
-    /// Each node reads the whole input, unless the `clustering` block divides it.
+    /// The nodes divide the input that they would send alike, unless the `clustering` block disables that.
     Clustered(Input),
     /// The result covers the data of all nodes that share the work, unless the `clustering` block disables that.
     Combined,

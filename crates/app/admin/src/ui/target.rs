@@ -129,7 +129,7 @@ fn owner(explained: Option<&Explanation>, row: &TargetRow, pool: &str) -> Vec<(S
         list.push(("Node".to_owned(), vec![link(query("/targets", [("node", node)]), node)]));
     }
     if !node.is_empty() && views.is_empty() {
-        let reason = "clustering is disabled for its component, so every node scrapes all of its targets";
+        let reason = "the target is on the own host, or clustering is disabled for its component, so every node scrapes it";
         list.push(("Reason".to_owned(), text(reason)));
     }
     if let Some(view) = views.iter().find(|view| view.is_held() && view.node == node) {

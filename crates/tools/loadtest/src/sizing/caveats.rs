@@ -14,9 +14,13 @@ pub(super) fn caveats(options: &SizingOptions, workload: &Workload, plan: &Plan)
     let mut warnings = options.config.warnings.clone();
 
     if plan.replicas > 1 {
-        warnings.extend(options.config.unclustered.iter().map(|id| {
-            format!("{id} needs `clustering {{ enabled = true }}`, or every replica does all of its work")
-        }));
+        warnings.extend(
+            options
+                .config
+                .unclustered
+                .iter()
+                .map(|id| format!("{id} disables `clustering`, so every replica does all of its work")),
+        );
     }
 
     if let FleetSource::Kubernetes(size) = &options.fleet.source

@@ -56,7 +56,7 @@ fn few_static_targets_get_one_process() {
     for expected in ["Deploy for 4 targets with 2000 series", "One process suffices", "  replicas: 1\n"] {
         assert!(text.contains(expected), "{text}");
     }
-    for unexpected in ["pods", "50%", "minReplicas", "needs `clustering"] {
+    for unexpected in ["pods", "50%", "minReplicas", "disables `clustering"] {
         assert!(!text.contains(unexpected), "{text}");
     }
 }
@@ -66,7 +66,7 @@ fn discovered_targets_get_a_cluster() {
     let report = sizing(false);
 
     let text = report.to_string() + &report.helm_values();
-    for expected in ["1000 pods", "One process would suffice", "minReplicas: 3", "needs `clustering"] {
+    for expected in ["1000 pods", "One process would suffice", "minReplicas: 3", "disables `clustering"] {
         assert!(text.contains(expected), "{text}");
     }
 }

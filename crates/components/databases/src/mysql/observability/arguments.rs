@@ -47,7 +47,7 @@ pub struct Arguments {
     #[syntax(block, unsupported)]
     pub database_instance: Vec<DatabaseInstance>,
     /// Not supported: in a cluster, one node always collects the log lines, and every node exports the
-    /// targets. Enable `clustering` in the `prometheus.scrape` component that scrapes them.
+    /// targets, which `prometheus.scrape` shares.
     #[syntax(block, unsupported)]
     pub clustering: Option<Clustering>,
 }
