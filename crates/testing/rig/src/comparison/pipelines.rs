@@ -20,6 +20,8 @@ const PUSHED: Query = Query(Count, "pushed_total", PODS * PATHS * EXPORTS);
 const COUNTED: Query = Query(Count, "counted_total", PODS * PATHS * EXPORTS);
 const DELTAS: Query = Query(Increase, "deltas_total", PUSHED_INCREASE);
 const TARGET_INFO: Query = Query(Last, "target_info", PODS);
+/// The service graph has a resource of its own.
+const GATEWAY_INFO: Query = Query(Last, "target_info", PODS + 1);
 const ERROR_TRACES: Query = Query(Traces, "", TRACES / 2);
 const CALLS: Query = Query(Increase, "traces_span_metrics_calls_total", 3 * TRACES);
 const DURATIONS: Query = Query(Increase, "traces_span_metrics_duration_milliseconds_count", 3 * TRACES);
@@ -117,7 +119,7 @@ pub const GATEWAY: Pipeline = Pipeline {
         (Feed::Spans, Through(SPAN_METRICS)),
         (Feed::Spans, Through(SERVICE_GRAPH)),
     ],
-    queries: &[UP, SCRAPED, PUSHED, DELTAS, TARGET_INFO, ERROR_TRACES, CALLS, DURATIONS, EDGES],
+    queries: &[UP, SCRAPED, PUSHED, DELTAS, GATEWAY_INFO, ERROR_TRACES, CALLS, DURATIONS, EDGES],
     is_batched: false,
 };
 
