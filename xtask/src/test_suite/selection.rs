@@ -98,7 +98,7 @@ const AREAS: &[Area] = &[
     Area {
         name: "opentelemetry",
         packages: "operators otelcol-components otlp ottl",
-        scenarios: "opentelemetry sdks traces",
+        scenarios: "opentelemetry sdks shared_receivers traces",
         root_tests: "compat/otel- compat/ottl/ registry::tests::source_matrix",
     },
     Area { name: "overload", packages: "memory", scenarios: "overload", root_tests: "" },

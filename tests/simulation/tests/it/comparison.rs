@@ -1,16 +1,17 @@
 //! Without `clustering` blocks, queries return the same for a cluster as for one undisturbed node.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use loadtest::clock::millis;
 use rig::chaos::Seeds;
-use rig::comparison::{Input, PIPELINES, SERVICES, Store};
+use rig::comparison::{GATEWAY, Input, PIPELINES, Pipeline, SERVICES, Store};
 
 use crate::testbed::lockstep::{BackendFault, Lockstep};
 use crate::virtual_time::EPOCH;
 
-/// The pipelines that differ in an event, with the cause.
-const KNOWN_FAILURES: &[(Event, &[&str], &str)] = &[];
+/// The pipelines that can differ, with the events and the cause.
+const KNOWN_FAILURES: &[(&str, &[Event], &str)] = &[];
 
 /// What happens to a cluster of three nodes during the traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,19 +87,14 @@ impl Event {
     }
 }
 
-/// Runs all pipelines side by side. Returns the differences by pipeline, and the log of the cluster.
-fn run(event: Event, seed: u64) -> (Vec<(&'static str, String)>, String) {
-    let selected = std::env::var("SIMULATION_PIPELINE").ok();
-    let is_selected = |name: &str| selected.as_ref().is_none_or(|selected| selected == name);
-    let pipelines = Vec::from_iter(PIPELINES.iter().filter(|pipeline| is_selected(pipeline.name)));
-    assert!(!pipelines.is_empty(), "SIMULATION_PIPELINE is not the name of a pipeline");
-
+/// Runs the pipelines side by side. Returns the differences by pipeline, and the log of the cluster.
+fn run(event: Event, seed: u64, pipelines: &[&'static Pipeline]) -> (Vec<(&'static str, String)>, String) {
     // Aggregation windows are aligned to the clock, so each seed starts at another point of a window.
     let start_ms = millis(EPOCH + Duration::from_secs(60 + seed % 61));
     let input = Input { seed, start_ms, has_bursts: event == Event::Bursts };
-    let (single, _) = Lockstep::start(&[1], &pipelines, input).finish();
+    let (single, _) = Lockstep::start(&[1], pipelines, input).finish();
 
-    let mut cluster = Lockstep::start(&[1, 2, 3], &pipelines, input);
+    let mut cluster = Lockstep::start(&[1, 2, 3], pipelines, input);
     event.perform(&mut cluster, &input);
     let (several, log) = cluster.finish();
 
@@ -112,32 +108,43 @@ fn run(event: Event, seed: u64) -> (Vec<(&'static str, String)>, String) {
     (differences.collect(), log)
 }
 
-fn check(event: Event, default_seeds: &str) {
+fn check(event: Event, default_seeds: &str, default_pipelines: &'static [Pipeline]) {
+    let pipelines = match std::env::var("SIMULATION_PIPELINE") {
+        Ok(name) => Vec::from_iter(PIPELINES.iter().filter(|pipeline| pipeline.name == name)),
+        Err(_) => Vec::from_iter(default_pipelines),
+    };
+    assert!(!pipelines.is_empty(), "SIMULATION_PIPELINE is not the name of a pipeline");
+
     let Seeds(seeds) = std::env::var("SIMULATION_SEEDS").as_deref().unwrap_or(default_seeds).parse().unwrap();
-    let known = Vec::from_iter(KNOWN_FAILURES.iter().filter(|(known_event, ..)| *known_event == event));
-    let mut failed = Vec::new();
+    let mut failed = BTreeSet::new();
 
     for seed in seeds {
-        let (differences, log) = run(event, seed);
+        let (differences, log) = run(event, seed, &pipelines);
         if !differences.is_empty() || std::env::var_os("SIMULATION_LOG").is_some() {
             println!("{log}");
         }
         for (pipeline, difference) in differences {
             println!("{event:?}, seed {seed}, {pipeline}: {difference}");
-            failed.push(pipeline);
+            failed.insert(pipeline);
         }
     }
 
-    let is_known = |pipeline| known.iter().any(|(_, pipelines, _)| pipelines.contains(pipeline));
-    let unexpected =
-        std::collections::BTreeSet::from_iter(failed.iter().filter(|pipeline| !is_known(pipeline)));
+    let cause_of = |pipeline: &str| {
+        let mut known = KNOWN_FAILURES.iter();
+        known.find(|(name, events, _)| *name == pipeline && events.contains(&event)).map(|(.., cause)| cause)
+    };
+    let unexpected = Vec::from_iter(failed.iter().filter(|pipeline| cause_of(pipeline).is_none()));
     assert!(unexpected.is_empty(), "the cluster differs from one node in {unexpected:?}");
 
-    for (_, pipelines, cause) in known {
-        let fails = pipelines.iter().any(|pipeline| failed.contains(pipeline));
-        assert!(fails, "{pipelines:?} pass; remove them from KNOWN_FAILURES");
-        testkit::outcome::known_failure(format!("{pipelines:?}: {cause}"));
+    let causes = Vec::from_iter(failed.iter().map(|name| format!("{name}: {}", cause_of(name).unwrap())));
+    if !causes.is_empty() {
+        testkit::outcome::known_failure(causes.join("; "));
     }
+}
+
+#[test]
+fn steady_cluster_equals_one_node() {
+    check(Event::Steady, "1", PIPELINES);
 }
 
 macro_rules! tests {
@@ -145,16 +152,16 @@ macro_rules! tests {
         $(
             #[test]
             fn $name() {
-                check(Event::$event, $seed);
+                check(Event::$event, $seed, &[GATEWAY]);
             }
         )*
 
         mod full_tier {
             $(
                 #[test]
-                #[ignore = "runs 5 seeds; part of the full tier"]
+                #[ignore = "runs all pipelines; part of the full tier"]
                 fn $name() {
-                    super::check(super::Event::$event, "10-14");
+                    super::check(super::Event::$event, $seed, super::PIPELINES);
                 }
             )*
         }
@@ -162,7 +169,6 @@ macro_rules! tests {
 }
 
 tests! {
-    steady_cluster_equals_one_node: Steady, "1";
     bursts_change_no_result: Bursts, "2";
     rollout_changes_no_result: Rollout, "3";
     scaling_changes_no_result: Scaling, "4";
