@@ -305,7 +305,7 @@ impl OrderingTask {
                 states.entry(name).or_insert(PeerState::Missing(ago, sources));
             }
         }
-        self.await_lost_nodes(round, &mut states);
+        self.await_lost_pushes(round, &mut states);
         states.retain(|name, _| !self.is_unconcerned(name, round));
         Reports { states, is_own_destination_failing }
     }
@@ -329,21 +329,19 @@ impl OrderingTask {
         round.pushed.len() == round.sources.len() && self.other_groups.lock().contains(peer)
     }
 
-    /// Waits for a lost node even if it was not behind. If it was only paused, it still sends the samples of
-    /// its last seconds. After a restart, it sends the pushed samples that it has acknowledged.
-    fn await_lost_nodes(&self, round: &Round, states: &mut BTreeMap<String, PeerState>) {
-        let pushed = Vec::from_iter(round.pushed.iter().map(|pushes| pushes.source));
+    /// Makes pushed sources wait for a lost node even if it was not behind. If it was only paused or restarts,
+    /// it sends what it has acknowledged in its last seconds, and until it has rejoined.
+    fn await_lost_pushes(&self, round: &Round, states: &mut BTreeMap<String, PeerState>) {
+        if round.pushed.is_empty() {
+            return;
+        }
 
         for node in self.peers.cluster.lost_nodes().into_iter().filter(|node| node.ago < self.wait) {
-            let (awaited, missing_for) =
-                if node.may_be_paused() { (&round.sources, node.ago) } else { (&pushed, node.silent_for) };
-            if awaited.is_empty() {
-                continue;
-            }
-
+            // The wait for a silent node counts from its loss, so that it covers a pause of the same length.
+            let missing_for = if node.may_be_paused() { node.ago } else { node.silent_for };
             let missing = PeerState::Missing(missing_for, Some(Vec::new()));
             if let PeerState::Missing(_, Some(sources)) = states.entry(node.name).or_insert(missing) {
-                sources.extend(awaited);
+                sources.extend(round.pushed.iter().map(|pushes| pushes.source));
             }
         }
     }
