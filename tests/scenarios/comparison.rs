@@ -48,7 +48,7 @@ impl Backend {
 
         let (status, text) = if self.is_down.load(Ordering::Relaxed) {
             (503, "unavailable".to_owned())
-        } else if head.uri.path() == Feed::Spans.path() {
+        } else if head.uri.path().starts_with("/v1/") {
             self.store.lock().respond(head.uri.path(), &body)
         } else {
             head.uri = format!("http://{}/api/v1/write", self.prometheus_address).parse().unwrap();
