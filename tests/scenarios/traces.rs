@@ -155,13 +155,13 @@ async fn example_keeps_traces_whole_and_totals_exact_while_a_node_is_replaced() 
         .replace("spanmetrics \"default\" {", &format!("spanmetrics {flush}"))
         .replace("servicegraph \"default\" {", &format!("servicegraph {flush}"));
 
-    verify_replacement_of_a_node(&example, 6 * 3).await;
+    verify_replacement_of_a_node(&example, 5 * 3).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn released_example_with_node_labels_keeps_its_totals_exact() {
     // `spanmetrics` and its exporter are behind the node label, so each has a ring of one node.
-    verify_replacement_of_a_node(RELEASED_EXAMPLE, 5 * 3 + 2).await;
+    verify_replacement_of_a_node(RELEASED_EXAMPLE, 4 * 3 + 2).await;
 }
 
 async fn verify_replacement_of_a_node(example: &str, ring_nodes: usize) {

@@ -80,11 +80,6 @@ impl BatchLimits {
         limits.iter().map(|(max_items, _)| *max_items).min().unwrap_or(usize::MAX)
     }
 
-    /// Returns whether a signal passes a batch processor on its way to the exporter.
-    pub fn has_processor(&self, kind: Kind) -> bool {
-        !self.by_kind[kind as usize].0.lock().is_empty()
-    }
-
     /// Returns false while a processor may not have been built yet.
     pub fn is_complete(&self) -> bool {
         self.complete.initialized()

@@ -74,12 +74,8 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<WriterComponent<exporter::ExportWriter<exporter::kafka::Kafka>>>(Replicas::Local),
     Registration::of::<exporter::loadbalancing::LoadBalancing>(Replicas::Local),
     Registration::of::<BridgeComponent<exporter::loki::Loki>>(Replicas::Local),
-    Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlp::Grpc>>>(Replicas::Routed(
-        Related::Samples,
-    )),
-    Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlphttp::Http>>>(Replicas::Routed(
-        Related::Samples,
-    )),
+    Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlp::Grpc>>>(Replicas::Local),
+    Registration::of::<WriterComponent<exporter::ExportWriter<exporter::otlphttp::Http>>>(Replicas::Local),
     Registration::of::<BridgeComponent<exporter::prometheus::Prometheus>>(Replicas::Routed(Related::Job)),
     Registration::of::<WriterComponent<exporter::syslog::Syslog>>(Replicas::Local),
     Registration::of::<PushComponent<extension::health_check::HealthCheck>>(Replicas::Local),

@@ -112,9 +112,6 @@ pub trait Writer: Sized + Send + Sync + 'static {
         setup: &Setup,
     ) -> Result<StartedEndpoint<Self>, BuildError>;
 
-    /// Called once, when the first endpoints accept data.
-    fn started(&self, _arguments: &Self::Arguments) {}
-
     /// Applies the new arguments that do not belong to an endpoint.
     fn update(&self, _arguments: &Self::Arguments) {}
 
@@ -291,7 +288,6 @@ impl<W: Writer> Component for WriterComponent<W> {
             component.endpoints.push(running);
         }
         component.update_routes();
-        component.writer.started(&component.arguments);
         Ok((component, exports))
     }
 

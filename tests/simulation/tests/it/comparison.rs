@@ -17,6 +17,7 @@ const KNOWN_FAILURES: &[(&[&str], &[Event], &str)] = &[
         &[],
         "a new series is dropped while its node waits for a share of a nearly full budget",
     ),
+    (&["otlp_metrics"], &[], "the OTLP exporters of the nodes send a series independently"),
     (&["pushed_aggregate"], PAUSES, "outputs other than totals omit the windows of a pause"),
     (&["metric_start_time"], PAUSES, "a forwarded sample can be sent twice"),
     (&["host_info"], &[Event::Scaling], "two owners can write the same sample"),
@@ -26,7 +27,7 @@ const KNOWN_FAILURES: &[(&[&str], &[Event], &str)] = &[
         "the new owner of a target overtakes the last samples of a paused node",
     ),
     (
-        &["otlp_metrics", "cumulativetodelta"],
+        &["cumulativetodelta"],
         &[Event::RolloutInOutage],
         "an OTLP exporter does not wait for the backlog of a series that has moved",
     ),

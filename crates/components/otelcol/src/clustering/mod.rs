@@ -13,7 +13,6 @@ mod links;
 pub(crate) mod message;
 mod outbox;
 mod ownership;
-mod relay;
 mod routes;
 #[cfg(test)]
 mod tests;
@@ -37,7 +36,6 @@ use forwarder::{Forwarder, Instance};
 use header::Terms;
 use message::MovedState;
 pub(crate) use ownership::{MAX_START_DELAY, Owners, Ownership, SEND_DELAY};
-pub(crate) use relay::Relay;
 pub(crate) use routes::{RouteBy, RoutingKey};
 
 /// State stays on a node after this many moves, because the nodes evidently disagree about its owner.

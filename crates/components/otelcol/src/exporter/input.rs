@@ -15,7 +15,6 @@ use super::route::Router;
 use super::{Target, TransportConfig};
 use crate::auth;
 use crate::batch_limit::BatchLimits;
-use crate::clustering::Relay;
 
 /// The exporter's input.
 pub(super) enum ExporterInput {
@@ -23,8 +22,6 @@ pub(super) enum ExporterInput {
     All(Arc<Outputs<Otlp>>),
     /// Routes each item to one target.
     Routed(Arc<Router>),
-    /// Sends telemetry to all targets, and pushed metrics from the node that owns them.
-    Relayed(Arc<Relay>),
 }
 
 impl ExporterInput {
@@ -32,7 +29,6 @@ impl ExporterInput {
         match self {
             Self::All(outputs) => &**outputs,
             Self::Routed(router) => &**router,
-            Self::Relayed(relay) => &**relay,
         }
     }
 }

@@ -34,7 +34,6 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use ::otlp::{Kind, Otlp};
-use cluster::Cluster;
 use component::{BuildError, Footprint, Setup};
 use delivery::{DeadLetters, Delivery, DrainResult, OpenedDelivery, Payload as _, Status};
 use http::HeaderValue;
@@ -53,7 +52,6 @@ use self::kafka::{KafkaHistory, KafkaSender, KafkaTarget};
 use crate::auth::{self, Client};
 use crate::batch_limit::BatchLimits;
 use crate::client::Compression;
-use crate::clustering::{Clustering, Relay};
 use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
 use cookies::CookieJar;
@@ -76,15 +74,8 @@ pub trait OtlpExporter: Send + Sync + 'static {
     /// Whether telemetry is load-balanced over the targets. Otherwise each target receives all data of its
     /// signal.
     const IS_LOAD_BALANCED: bool = false;
-    /// Whether the nodes of a cluster send the pushed metrics of each resource from one of them.
-    const RELAYS_METRICS: bool = false;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
-
-    /// Returns the `clustering` block of an exporter that [relays metrics](Self::RELAYS_METRICS).
-    fn clustering(_arguments: &Self::Arguments) -> Option<&Clustering> {
-        None
-    }
 
     /// Returns the targets. A signal without a configured address has none.
     fn targets(arguments: &Self::Arguments) -> Vec<Target>;
@@ -142,8 +133,6 @@ pub struct ExportWriter<E> {
     router: Option<Arc<Router>>,
     /// Set only in a cluster.
     transfers: Option<Arc<Transfers<QueuedTelemetry>>>,
-    /// Set only in a cluster.
-    relay: Option<Arc<Relay>>,
     /// The history of each Kafka queue, by its directory.
     kafka_histories: Mutex<HashMap<PathBuf, Arc<KafkaHistory>>>,
     batch_limits: Arc<BatchLimits>,
@@ -176,41 +165,11 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         };
         let of_load_balancer = setup.services().get::<Arc<BatchLimits>>().as_deref().cloned();
         let batch_limits = of_load_balancer.unwrap_or_else(|| BatchLimits::new(setup));
-
-        let (input, relay) = match setup.services().get::<Cluster>().filter(|_| E::RELAYS_METRICS) {
-            Some(cluster) => {
-                let relay =
-                    Arc::new(Relay::new(Cluster::clone(&cluster), input, batch_limits.clone(), setup)?);
-                (ExporterInput::Relayed(relay.clone()), Some(relay))
-            }
-            None => (input, None),
-        };
         let input = LimitedInput { input, batch_limits: batch_limits.clone() };
 
         let transfers = Transfers::new(setup);
         let kafka_histories = Mutex::default();
-        Ok((Self { router, transfers, relay, kafka_histories, batch_limits, kind: PhantomData }, input))
-    }
-
-    fn started(&self, arguments: &E::Arguments) {
-        self.update(arguments);
-    }
-
-    fn update(&self, arguments: &E::Arguments) {
-        let Some(relay) = &self.relay else { return };
-
-        let can_relay = E::targets(arguments).iter().any(Target::can_be_relayed);
-        relay.configure(if can_relay {
-            E::clustering(arguments)
-        } else {
-            Some(&Clustering { enabled: false })
-        });
-    }
-
-    async fn close(&self) {
-        if let Some(relay) = &self.relay {
-            relay.stop().await;
-        }
+        Ok((Self { router, transfers, kafka_histories, batch_limits, kind: PhantomData }, input))
     }
 
     fn set_consumers(&self, arguments: &E::Arguments, outputs_by_name: &[NamedConsumer<'_, Otlp>]) {
@@ -259,12 +218,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let counters =
             sink::queue_counters(&metrics.endpoint, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;
         let exporter_metrics = Metrics::new(&metrics, target.kind, &counters).map_err(BuildError::new)?;
-        let mut settings = target.queue.clone();
-        if self.relay.is_some() && target.can_be_relayed() {
-            // Relaying divides each batch among the nodes, which would multiply the requests.
-            settings.batch = settings.batch.or_else(Block::defaults);
-        }
-        let mut config = settings.config(target.kind, target.url.as_written(), dir, &target.retry);
+        let mut config = target.queue.config(target.kind, target.url.as_written(), dir, &target.retry);
         if target.is_serial() {
             config.queue.max_shards = 1;
         } else if target.kind == Kind::Metrics {
@@ -376,11 +330,6 @@ impl Target {
     /// points in the order of their arrival, and more lanes would only make messages and objects smaller.
     fn is_serial(&self) -> bool {
         self.kind == Kind::Metrics && self.transport != TransportConfig::Direct
-    }
-
-    /// Returns whether another node may send the data. Only this one can notify a client that waits for delivery.
-    fn can_be_relayed(&self) -> bool {
-        self.kind == Kind::Metrics && !self.queue.requires_ack()
     }
 
     /// Returns whether the queued request metadata may be more than a tenant.

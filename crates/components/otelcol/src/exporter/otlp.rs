@@ -15,7 +15,6 @@ use super::protocol::WireFormat;
 use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
-use crate::clustering::Clustering;
 use crate::output::DebugMetrics;
 
 /// Sends traces, metrics and logs to a server using OTLP over gRPC.
@@ -34,10 +33,6 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
-    /// Determines whether the nodes of a cluster send the pushed metrics of each resource from one of them, which
-    /// keeps them in order. It has no effect if clients wait for `sending_queue`.
-    #[syntax(block)]
-    pub clustering: Option<Clustering>,
     /// Has no effect: the component's own metrics have no high-cardinality labels.
     #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
@@ -220,12 +215,7 @@ pub struct Grpc;
 
 impl OtlpExporter for Grpc {
     const NAME: &'static str = "otelcol.exporter.otlp";
-    const RELAYS_METRICS: bool = true;
     type Arguments = Arguments;
-
-    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
-        arguments.clustering.as_ref()
-    }
 
     fn targets(arguments: &Arguments) -> Vec<Target> {
         let Arguments { client, timeout, sending_queue, retry_on_failure, .. } = arguments;

@@ -15,7 +15,6 @@ use super::protocol::WireFormat;
 use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
-use crate::clustering::Clustering;
 use crate::output::DebugMetrics;
 
 /// Sends traces, metrics and logs to a server using OTLP over HTTP.
@@ -40,10 +39,6 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
-    /// Determines whether the nodes of a cluster send the pushed metrics of each resource from one of them, which
-    /// keeps them in order. It has no effect if clients wait for `sending_queue`.
-    #[syntax(block)]
-    pub clustering: Option<Clustering>,
     /// Has no effect: the component's own metrics have no high-cardinality labels.
     #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
@@ -234,12 +229,7 @@ pub struct Http;
 
 impl OtlpExporter for Http {
     const NAME: &'static str = "otelcol.exporter.otlphttp";
-    const RELAYS_METRICS: bool = true;
     type Arguments = Arguments;
-
-    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
-        arguments.clustering.as_ref()
-    }
 
     fn targets(arguments: &Arguments) -> Vec<Target> {
         Kind::ALL.into_iter().filter_map(|kind| target(arguments, kind)).collect()

@@ -41,8 +41,7 @@ pub struct SendingQueue {
     /// The `handler` export of an `otelcol.storage` component. If set, the queue is stored there, and clients
     /// are acknowledged only after their data is written to disk or delivered.
     pub storage: Option<Storage>,
-    /// Combines queued telemetry into larger requests. Without this block, data is sent as soon as possible,
-    /// except that `otelcol.exporter.otlp` and `otlphttp` combine metrics for 200 ms in a cluster.
+    /// Combines queued telemetry into larger requests. Without this block, data is sent as soon as possible.
     #[syntax(block)]
     pub batch: Option<Batch>,
     /// Settings of the disk queue, which holds data while the server is unreachable. Not available in Alloy.
