@@ -166,7 +166,7 @@ impl PlacementCoordinator {
         }
 
         let discovered =
-            participants(cx).filter_map(|record| Some((record.identity.name.clone(), record.targets?.count)));
+            participants(cx).filter_map(|record| Some((record.identity.name.clone(), record.keys()?)));
         let has_first_keys = self.planner_state.set_discovered(discovered);
         let has_caught_up = self.planner_state.set_lagging(machine.lagging());
         if has_first_keys || has_caught_up {

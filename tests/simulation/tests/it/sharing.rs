@@ -369,3 +369,18 @@ fn failing_discovery_does_not_keep_a_node_from_the_targets_that_only_it_has() {
         assert_eq!(scrapers(cluster, 20).await[TARGETS..], [["node-2"]; 8]);
     });
 }
+
+#[test]
+fn targets_are_balanced_after_a_rolling_restart() {
+    run(&[PLAIN; 3], async |cluster| {
+        for node in [2, 3] {
+            PLAIN.restart(cluster, node).await;
+            wait(10).await;
+        }
+        wait(180).await;
+
+        let owners = scrapers(cluster, TARGETS).await.concat();
+        let count = |node| owners.iter().filter(|owner| *owner == node).count();
+        assert_eq!(["node-1", "node-2", "node-3"].map(count), [TARGETS / 3; 3]);
+    });
+}
