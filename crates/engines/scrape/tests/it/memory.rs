@@ -41,12 +41,12 @@ async fn oversized_bodies_stop_at_limit_with_bounded_memory() {
             endless_target(PROTOBUF, message, vec![0x0a; 10_000]).await,
             too_large.clone(),
         ),
-        ("endless comments", endless_target(TEXT, b"# ".to_vec(), b"\n# ".repeat(10_000)).await, too_large),
         (
-            "an endless line",
-            endless_target(TEXT, b"m{a=\"".to_vec(), vec![b'x'; 10_000]).await,
-            "line is longer than".to_owned(),
+            "endless comments",
+            endless_target(TEXT, b"# ".to_vec(), b"\n# ".repeat(10_000)).await,
+            too_large.clone(),
         ),
+        ("an endless line", endless_target(TEXT, b"m{a=\"".to_vec(), vec![b'x'; 10_000]).await, too_large),
     ];
     // Warm up, so that fixed allocations are not measured.
     let warm = Harness::start(&fixed_target(TEXT, "a 1\n").await, Rules::default()).await;

@@ -17,8 +17,8 @@ use crate::open_metrics::start_timestamps::StartTimestamps;
 use crate::series::{LexError, Spans};
 use crate::visitor::Visitor;
 
-/// The default line size limit. It is two thousand times a typical line, but still small relative to a body.
-pub const DEFAULT_MAX_LINE: usize = 1 << 20;
+/// The default line size limit. One long label must not fail a scrape, so only the limits on the body apply.
+pub const DEFAULT_MAX_LINE: usize = 1 << 30;
 
 /// The maximum capacity of the carry buffer that is retained between bodies. Typical lines are far shorter.
 const MAX_RETAINED_CARRY: usize = 16 << 10;
