@@ -26,6 +26,9 @@ const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
         .with_decode_allow_trailing_bits(true),
 );
 
+/// A value within more objects and lists than this is kept as its JSON text, because the parser stops at 128.
+const MAX_DEPTH: u8 = 120;
+
 /// Transcodes an export request from JSON to protobuf.
 ///
 /// # Errors
@@ -42,7 +45,7 @@ pub fn from_json(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
 fn read(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
     let mut out = Vec::with_capacity(json.len() / 2);
     let mut deserializer = serde_json::Deserializer::from_slice(json);
-    let read = MessageSeed { message: request(kind), out: &mut out }.deserialize(&mut deserializer);
+    let read = MessageSeed { message: request(kind), depth: 1, out: &mut out }.deserialize(&mut deserializer);
     read.and_then(|()| deserializer.end()).map_err(|error| error.to_string())?;
     Ok(out)
 }
@@ -50,6 +53,7 @@ fn read(kind: Kind, json: &[u8]) -> Result<Vec<u8>, String> {
 /// Transcodes the fields of a message.
 struct MessageSeed<'o> {
     message: &'static Message,
+    depth: u8,
     out: &'o mut Vec<u8>,
 }
 
@@ -76,9 +80,9 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
         while let Some(key) = map.next_key::<Key<'_>>()? {
             match self.message.fields.iter().find(|field| matches_field_name(field.name, &key.0)) {
                 Some(field) if field.repeated => {
-                    map.next_value_seed(RepeatedSeed { field, out: self.out })?
+                    map.next_value_seed(RepeatedSeed { field, depth: self.depth + 1, out: self.out })?
                 }
-                Some(field) => map.next_value_seed(ValueSeed { field, out: self.out })?,
+                Some(field) => map.next_value_seed(ValueSeed { field, depth: self.depth, out: self.out })?,
                 None => drop(map.next_value::<IgnoredAny>()?),
             }
         }
@@ -103,6 +107,7 @@ fn matches_field_name(name: &str, key: &str) -> bool {
 /// Transcodes a repeated field.
 struct RepeatedSeed<'o> {
     field: &'static Field,
+    depth: u8,
     out: &'o mut Vec<u8>,
 }
 
@@ -126,7 +131,10 @@ impl<'de> Visitor<'de> for RepeatedSeed<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
-        while list.next_element_seed(ValueSeed { field: self.field, out: self.out })?.is_some() {}
+        while list
+            .next_element_seed(ValueSeed { field: self.field, depth: self.depth, out: self.out })?
+            .is_some()
+        {}
         Ok(())
     }
 }
@@ -134,6 +142,7 @@ impl<'de> Visitor<'de> for RepeatedSeed<'_> {
 /// Transcodes a single value.
 struct ValueSeed<'o> {
     field: &'static Field,
+    depth: u8,
     out: &'o mut Vec<u8>,
 }
 
@@ -141,10 +150,14 @@ impl<'de> DeserializeSeed<'de> for ValueSeed<'_> {
     type Value = ();
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
-        let Self { field, out } = self;
+        let Self { field, depth, out } = self;
         if let FieldType::Message(message) = field.field_type {
             return write::message(field.number, out, |out| {
-                MessageSeed { message, out }.deserialize(deserializer)
+                match message.field(1).filter(|first| depth > MAX_DEPTH && first.name == "stringValue") {
+                    Some(string) => <&RawValue>::deserialize(deserializer)
+                        .map(|text| write::bytes(string.number, text.get().as_bytes(), out)),
+                    None => MessageSeed { message, depth: depth + 1, out }.deserialize(deserializer),
+                }
             });
         }
         let scalar = match field.field_type {

@@ -218,6 +218,26 @@ fn excessive_nesting_is_rejected() {
 }
 
 #[test]
+fn deeply_nested_json_value_costs_no_item() {
+    let nestings = [
+        (r#"{"kvlistValue":{"values":[{"key":"k","value":"#, "}]}}"),
+        (r#"{"arrayValue":{"values":["#, "]}}"),
+    ];
+    for ((open, close), levels) in
+        nestings.into_iter().flat_map(|nesting| [32, 50, 5000].map(|n| (nesting, n)))
+    {
+        let body = format!(r#"{}{{"stringValue":"core"}}{}"#, open.repeat(levels), close.repeat(levels));
+        let json =
+            format!(r#"{{"resourceLogs":[{{"scopeLogs":[{{"logRecords":[{{"body":{body}}},{{}}]}}]}}]}}"#);
+
+        let request = from_json(Kind::Logs, json.as_bytes()).unwrap();
+
+        assert!(request.windows(4).any(|bytes| bytes == b"core"));
+        assert_eq!(Logs::decode(&request[..]).unwrap().resource_logs[0].scope_logs[0].log_records.len(), 2);
+    }
+}
+
+#[test]
 fn dropping_all_items_resolves_receipt() {
     let (notify, results) = std::sync::mpsc::channel();
     let receipt = Receipt::new(move |acknowledged| notify.send(acknowledged).unwrap());
