@@ -86,8 +86,8 @@ pub(super) struct Streak {
 impl Streak {
     /// Records a failure of the request. Returns whether other data has succeeded since the previous one.
     pub fn record_failure(&mut self, counts: ResponseCounts, now: Instant) -> bool {
+        let follows_success = self.precedes_success(counts);
         let previous = self.counts_at_last_failure.replace(counts).unwrap_or(counts);
-        let follows_success = counts.successes > previous.successes;
 
         if counts.new_failures != previous.new_failures {
             self.failures = 0;
@@ -97,6 +97,11 @@ impl Streak {
             self.started.get_or_insert(now);
         }
         follows_success
+    }
+
+    /// Returns whether other data has succeeded since the last failure of the request.
+    pub fn precedes_success(&self, counts: ResponseCounts) -> bool {
+        self.counts_at_last_failure.is_some_and(|previous| counts.successes > previous.successes)
     }
 
     /// Returns whether the request fails because of its data.

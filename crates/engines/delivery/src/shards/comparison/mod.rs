@@ -153,6 +153,9 @@ impl<R: Protocol> Shard<R> {
 
             comparison.has_seen_success |= is_receiver_up;
             sleep_until(round_end).await;
+            // The other data may be in another shard.
+            is_receiver_up |=
+                self.with_evidence(request, |evidence| comparison.streak.precedes_success(evidence.counts));
 
             let blocks_tenant = self.needs_partition(request.first()) != needed_partition;
             if is_last_round || blocks_tenant || is_receiver_up && self.try_spend(Expense::SingleRequest) {

@@ -118,6 +118,27 @@ async fn successes_of_another_shard_confirm_the_cause_and_only_its_row_is_given_
 }
 
 #[tokio::test(start_paused = true)]
+async fn success_of_another_shard_ends_a_long_backoff() {
+    let two_shards = |config: &mut Config| {
+        gateway(config);
+        (config.queue.min_shards, config.queue.max_shards) = (2, 2);
+        config.queue.batch_send_deadline = SECOND / 5;
+    };
+    let harness = Harness::start(two_shards, failing_on(7, 500));
+
+    for number in 0..20 {
+        harness.send(Items { source: (number % 2) as u8, ..Items::scrape(number, 100) });
+        sleep(SECOND).await;
+    }
+    for number in 20..30 {
+        harness.send(Items { source: 1, ..Items::scrape(number, 100) });
+        sleep(2 * SECOND).await;
+    }
+
+    assert_eq!((harness.stored().len(), harness.dropped()), (2999, vec![7]));
+}
+
+#[tokio::test(start_paused = true)]
 async fn payload_that_fills_the_front_is_compared_with_data_from_the_disk() {
     let large_requests = |config: &mut Config| {
         config.queue.max_shards = 1;
