@@ -39,6 +39,7 @@ pub(super) const KINDS: &[&str] = &[
     "placement.table",
     "problems",
     "queue.endpoints",
+    "queue.letters",
     "queue.probe",
     "queue.settings",
     "queue.stream",

@@ -114,9 +114,8 @@ impl ReceiverFlags {
                     Some(Protocol::RemoteWriteV2) => "io.prometheus.write.v2.Request",
                     _ => "prometheus.WriteRequest",
                 };
-                // Without `send_native_histograms`, the writer would discard the histograms in the queue.
                 let endpoint = endpoint(&format!(
-                    "protobuf_message = \"{message}\"\nsend_native_histograms = true\n\
+                    "protobuf_message = \"{message}\"\n\
                      queue_config {{\nbatch_send_deadline = \"100ms\"\n}}"
                 ));
                 let labels = object(&self.external_labels()?);

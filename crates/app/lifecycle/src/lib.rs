@@ -9,7 +9,7 @@ mod shutdown;
 
 use cluster::Cluster;
 use component::Services;
-use prometheus_components::remote_write::{BacklogWait, PendingPushes};
+use prometheus_components::remote_write::BacklogWait;
 use prometheus_components::scrape::ClaimDirectory;
 
 pub use admission::Admission;
@@ -20,5 +20,5 @@ pub use shutdown::Shutdown;
 pub fn with_cluster(services: Services, cluster: Cluster, backlog_wait: BacklogWait) -> Services {
     let claims = ClaimDirectory::start(cluster.clone());
 
-    services.with(cluster).with(backlog_wait).with(claims).with(PendingPushes::default())
+    services.with(cluster).with(backlog_wait).with(claims)
 }

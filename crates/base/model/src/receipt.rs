@@ -1,5 +1,6 @@
 //! Acknowledgements for sources that can resend their data.
 
+use std::cell::RefCell;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -21,6 +22,34 @@ pub struct Rejection {
     pub status: u16,
     /// The cause, without secrets.
     pub message: Arc<str>,
+    /// Whether a queue was full. Other queues may have the data.
+    pub is_overflow: bool,
+}
+
+impl Rejection {
+    /// A component or a receiver has rejected the data itself.
+    pub fn new(status: u16, message: impl Into<Arc<str>>) -> Self {
+        Self { status, message: message.into(), is_overflow: false }
+    }
+
+    /// A queue had no capacity for the data.
+    pub fn overflow(message: impl Into<Arc<str>>) -> Self {
+        Self { is_overflow: true, ..Self::new(503, message) }
+    }
+}
+
+thread_local! {
+    /// See [`Receipt::scope`].
+    static CURRENT: RefCell<Option<Arc<ReceiptState>>> = const { RefCell::new(None) };
+}
+
+/// Restores the receipt of the enclosing scope, also after a panic.
+struct ScopeGuard(Option<Arc<ReceiptState>>);
+
+impl Drop for ScopeGuard {
+    fn drop(&mut self) {
+        drop(CURRENT.replace(self.0.take()));
+    }
 }
 
 /// Called with whether all clones were acknowledged, and with the first rejection.
@@ -31,39 +60,50 @@ impl Receipt {
     /// clones were acknowledged. `done` runs on the thread that releases the last clone, so it must not block
     /// or forward data.
     pub fn new(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
-        Self::with_callback(Replay::Impossible, Box::new(|is_safe, _| done(is_safe)))
+        Self::with_callback(Source::Continues, Box::new(|is_safe, _| done(is_safe)))
     }
 
-    /// Like [`Receipt::new`], for a source that can pass a rejection on to its sender.
-    pub fn reporting(done: impl FnOnce(bool, Option<Rejection>) + Send + Sync + 'static) -> Self {
-        Self::with_callback(Replay::Impossible, Box::new(done))
-            .modified(|state| state.reports_rejection = true)
+    /// Like [`Receipt::new`], for a source whose sender waits for the result. Such data passes batching without
+    /// delay, and queues write it to disk at once.
+    pub fn awaited(done: impl FnOnce(bool, Option<Rejection>) + Send + Sync + 'static) -> Self {
+        Self::with_callback(Source::Waits, Box::new(done))
+    }
+
+    /// Marks the receipt of a source that passes any rejection on to its sender. Call it before the receipt is
+    /// cloned.
+    #[must_use]
+    pub fn reporting_rejections(self) -> Self {
+        self.modified(|state| state.reports_rejection = true)
     }
 
     /// Like [`Receipt::new`], for a source that retains the data, such as a file, and continues reading
     /// without waiting.
     pub fn replayable(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
-        Self::with_callback(Replay::Possible, Box::new(|is_safe, _| done(is_safe)))
+        Self::with_callback(Source::Retains, Box::new(|is_safe, _| done(is_safe)))
     }
 
-    /// Creates an untracked receipt for a source that does not wait for delivery. After forwarding the data,
-    /// the source reads [`Receipt::rejection`] to find out whether a transform rejected it.
+    /// Runs `forward` with this receipt as the [current](Receipt::current) one.
+    ///
+    /// Samples and profiles have no receipt of their own, and neither has data that a component derives from
+    /// its input. Forwarding is a synchronous call, so the scope reaches their queues past all transforms.
+    pub fn scope<T>(&self, forward: impl FnOnce() -> T) -> T {
+        let _guard = ScopeGuard(CURRENT.replace(self.0.clone()));
+        forward()
+    }
+
+    /// Returns a clone of the receipt in whose [scope](Receipt::scope) the caller runs, or an untracked one.
     #[must_use]
-    pub fn synchronous() -> Self {
-        Self::with_state(Replay::Impossible, None).modified(|state| state.reports_rejection = true)
+    pub fn current() -> Self {
+        Self(CURRENT.with_borrow(Clone::clone))
     }
 
-    fn with_callback(replay: Replay, done: CompletionCallback) -> Self {
-        Self::with_state(replay, Some(done))
-    }
-
-    fn with_state(replay: Replay, done: Option<CompletionCallback>) -> Self {
+    fn with_callback(source: Source, done: CompletionCallback) -> Self {
         Self(Some(Arc::new(ReceiptState {
             acknowledged: AtomicBool::new(true),
             rejection: OnceLock::new(),
             reports_rejection: false,
-            replay,
-            done,
+            source,
+            done: Some(done),
             streams: Vec::new(),
             throttles: Vec::new(),
         })))
@@ -90,7 +130,7 @@ impl Receipt {
         if !streams.iter().any(Self::is_tracked) {
             return Self::default();
         }
-        Self::with_callback(Replay::of_all(&streams), Box::new(|_, _| {}))
+        Self::with_callback(Source::of_all(&streams), Box::new(|_, _| {}))
             .modified(|state| state.streams = streams)
     }
 
@@ -122,7 +162,7 @@ impl Receipt {
         if tracked.len() < 2 {
             return tracked.pop().unwrap_or_default();
         }
-        let replay = Replay::of_all(&tracked);
+        let source = Source::of_all(&tracked);
         let reports_rejection = tracked.iter().any(Self::reports_rejection);
         let mut throttles: Vec<ThrottleHandle> = tracked.iter().flat_map(Self::throttles).cloned().collect();
         throttles.dedup_by(|a, b| a.is_same(b));
@@ -134,7 +174,7 @@ impl Receipt {
                 tracked.into_iter().for_each(Self::acknowledge);
             }
         };
-        Self::with_callback(replay, Box::new(done)).modified(|state| {
+        Self::with_callback(source, Box::new(done)).modified(|state| {
             state.throttles = throttles;
             state.reports_rejection = reports_rejection;
         })
@@ -148,23 +188,9 @@ impl Receipt {
 
     /// Records why a part of the data was dropped. The clone must still be acknowledged.
     pub fn reject(&self, rejection: &Rejection) {
-        if self.is_tracked() {
-            self.reject_synchronously(rejection);
-        }
-    }
-
-    /// Like [`Receipt::reject`], for a transform that runs in the source's task. The rejection also reaches
-    /// a source that uses [`Receipt::synchronous`].
-    pub fn reject_synchronously(&self, rejection: &Rejection) {
         if let Some(state) = &self.0 {
             state.rejection.get_or_init(|| rejection.clone());
         }
-    }
-
-    /// Returns the first rejection that has been recorded so far.
-    #[must_use]
-    pub fn rejection(&self) -> Option<&Rejection> {
-        self.0.as_ref()?.rejection.get()
     }
 
     /// Returns whether a rejection reaches a sender, which may then send all of the data again.
@@ -173,17 +199,34 @@ impl Receipt {
         self.0.as_ref().is_some_and(|state| state.reports_rejection)
     }
 
-    /// Returns whether a source is waiting for the result.
+    /// Returns whether a source gets the result.
     #[must_use]
     pub fn is_tracked(&self) -> bool {
-        self.0.as_ref().is_some_and(|state| state.done.is_some())
+        self.0.is_some()
+    }
+
+    /// Returns whether this receipt is from [`Receipt::awaited`].
+    #[must_use]
+    pub fn is_awaited(&self) -> bool {
+        self.0.as_ref().is_some_and(|state| state.source == Source::Waits)
+    }
+
+    /// Returns the receipt for a buffer that exists to wait, such as that of an unfinished record. A sender
+    /// must not wait for it, so its clone is acknowledged now.
+    #[must_use]
+    pub fn unless_awaited(self) -> Self {
+        if self.is_awaited() {
+            self.acknowledge();
+            return Self::default();
+        }
+        self
     }
 
     /// Returns whether this receipt is from [`Receipt::replayable`]. A crash does not lose its data, and no
     /// source blocks on it.
     #[must_use]
     pub fn is_replayable(&self) -> bool {
-        self.0.as_ref().is_some_and(|state| state.replay == Replay::Possible)
+        self.0.as_ref().is_some_and(|state| state.source == Source::Retains)
     }
 }
 
@@ -201,27 +244,90 @@ impl fmt::Debug for Receipt {
     }
 }
 
-/// Whether the source retains the data, so that it can read it again.
+/// What the source does until its data is safe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Replay {
-    Possible,
-    Impossible,
+enum Source {
+    /// It continues, and can read the data again.
+    Retains,
+    Continues,
+    /// It delays the response to its sender.
+    Waits,
 }
 
-impl Replay {
-    /// Combined data can be replayed only if all of its parts can.
+impl Source {
+    /// Combined data is awaited if any of its parts is, and retained only if all are.
     fn of_all(receipts: &[Receipt]) -> Self {
-        if receipts.iter().all(Receipt::is_replayable) { Self::Possible } else { Self::Impossible }
+        if receipts.iter().any(Receipt::is_awaited) {
+            Self::Waits
+        } else if receipts.iter().all(Receipt::is_replayable) {
+            Self::Retains
+        } else {
+            Self::Continues
+        }
     }
 }
+
+/// The receipts of a queued payload. Its clones share them, so that each is acknowledged once.
+#[derive(Clone, Debug, Default)]
+pub struct SharedReceipts {
+    receipts: Option<Arc<parking_lot::Mutex<Vec<Receipt>>>>,
+    is_awaited: bool,
+}
+
+impl SharedReceipts {
+    /// For a payload without receipts.
+    pub const NONE: Self = Self { receipts: None, is_awaited: false };
+
+    /// Keeps those of `receipts` that are tracked.
+    pub fn new(receipts: impl IntoIterator<Item = Receipt>) -> Self {
+        let tracked = Vec::from_iter(receipts.into_iter().filter(Receipt::is_tracked));
+        let is_awaited = tracked.iter().any(Receipt::is_awaited);
+
+        Self { receipts: (!tracked.is_empty()).then(|| Arc::new(tracked.into())), is_awaited }
+    }
+
+    /// Returns whether the payload was queued with any receipt.
+    #[must_use]
+    pub const fn is_tracked(&self) -> bool {
+        self.receipts.is_some()
+    }
+
+    /// Returns whether any of those receipts [is awaited](Receipt::is_awaited).
+    #[must_use]
+    pub const fn is_awaited(&self) -> bool {
+        self.is_awaited
+    }
+
+    /// Acknowledges the receipts, unless that has been done.
+    pub fn acknowledge(&self) {
+        let taken = self.receipts.as_ref().map(|receipts| std::mem::take(&mut *receipts.lock()));
+        taken.into_iter().flatten().for_each(Receipt::acknowledge);
+    }
+
+    /// Passes a rejection to the receipts that have not been acknowledged.
+    pub fn reject(&self, rejection: &Rejection) {
+        if let Some(receipts) = &self.receipts {
+            receipts.lock().iter().for_each(|receipt| receipt.reject(rejection));
+        }
+    }
+}
+
+/// Receipts are not part of a payload's content.
+impl PartialEq for SharedReceipts {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for SharedReceipts {}
 
 /// The state shared by the clones of a receipt.
 struct ReceiptState {
     acknowledged: AtomicBool,
     rejection: OnceLock<Rejection>,
     reports_rejection: bool,
-    replay: Replay,
-    /// `None` for [`Receipt::synchronous`].
+    source: Source,
+    /// Taken when the last clone is gone.
     done: Option<CompletionCallback>,
     /// See [`Receipt::by_stream`].
     streams: Vec<Receipt>,
@@ -275,24 +381,15 @@ mod tests {
     #[test]
     fn a_rejection_reaches_only_sources_that_can_report_it() {
         let (sender, reported) = std::sync::mpsc::channel();
-        let reporting = Receipt::reporting(move |safe, rejection| sender.send((safe, rejection)).unwrap());
+        let reporting = Receipt::awaited(move |safe, rejection| sender.send((safe, rejection)).unwrap())
+            .reporting_rejections();
         let (plain, plain_results) = receipt();
-        let rejection = Rejection { status: 400, message: "invalid".into() };
+        let rejection = Rejection::new(400, "invalid");
         let both = Receipt::combine([reporting, plain]);
         both.reject(&rejection);
         both.acknowledge();
         assert_eq!(reported.recv().unwrap(), (true, Some(rejection)));
         assert_eq!(*plain_results.lock().unwrap(), [true]);
-    }
-
-    #[test]
-    fn synchronous_receipt_records_only_rejections_of_transforms() {
-        let (receipt, rejection) = (Receipt::synchronous(), Rejection { status: 503, message: "a".into() });
-        assert!(!receipt.is_tracked());
-        receipt.reject(&rejection);
-        assert_eq!(receipt.rejection(), None);
-        receipt.reject_synchronously(&rejection);
-        assert_eq!(receipt.rejection(), Some(&rejection));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Passes the `send_batch_max_size` of batch processors to the exporters behind them.
+//! Passes the settings of batch processors to the exporters behind them.
 //!
 //! An exporter joins queued batches into requests. It cannot take the limit from the data, because a backlog
 //! from disk or from another node never passes the running processor. Each processor therefore walks to its
@@ -8,22 +8,23 @@ use std::sync::{Arc, Weak};
 
 use component::{Setup, WiringListener};
 use model::flow::{BatchLimitGuard, Downstream as _, Exporter};
+use model::flow::{BatchSettings, BatchTarget};
 use otlp::Kind;
 use parking_lot::Mutex;
 use tokio::sync::SetOnce;
 
 use crate::Consumer;
 
-/// The most items in a batch of one processor. It limits the exporters behind `outputs` until it is dropped.
+/// The settings of one processor. They apply to the exporters behind `outputs` until this is dropped.
 pub(crate) struct BatchLimit {
-    pub max_items: usize,
+    pub settings: BatchSettings,
     outputs: Vec<Consumer>,
     guards: Mutex<Vec<BatchLimitGuard>>,
 }
 
 impl BatchLimit {
-    pub fn new(max_items: usize, outputs: Vec<Consumer>, setup: &Setup) -> Arc<Self> {
-        let limit = Arc::new(Self { max_items, outputs, guards: Mutex::default() });
+    pub fn new(settings: BatchSettings, outputs: Vec<Consumer>, setup: &Setup) -> Arc<Self> {
+        let limit = Arc::new(Self { settings, outputs, guards: Mutex::default() });
 
         // Data can reach the exporters before the load is complete.
         limit.wired();
@@ -36,7 +37,7 @@ impl WiringListener for BatchLimit {
     fn wired(&self) {
         let mut guards = Vec::new();
         for output in &self.outputs {
-            guards.extend(Kind::ALL.into_iter().flat_map(|kind| output.limit_batches(kind, self.max_items)));
+            guards.extend(Kind::ALL.into_iter().flat_map(|kind| output.limit_batches(kind, self.settings)));
         }
         *self.guards.lock() = guards;
     }
@@ -52,12 +53,12 @@ pub(crate) struct BatchLimits {
 
 /// The limits for one signal, each with a reference to its guard.
 #[derive(Default)]
-struct SignalLimits(Mutex<Vec<(usize, Weak<()>)>>);
+struct SignalLimits(Mutex<Vec<(BatchSettings, Weak<()>)>>);
 
 impl Exporter for SignalLimits {
-    fn limit_batches(&self, max_items: usize) -> BatchLimitGuard {
+    fn limit_batches(&self, settings: BatchSettings) -> BatchLimitGuard {
         let guard = BatchLimitGuard::default();
-        self.0.lock().push((max_items, guard.downgrade()));
+        self.0.lock().push((settings, guard.downgrade()));
         guard
     }
 }
@@ -77,7 +78,17 @@ impl BatchLimits {
     /// Returns the smallest limit for a signal, because a request can have the data of any processor.
     pub fn max_items(&self, kind: Kind) -> usize {
         let limits = self.by_kind[kind as usize].0.lock();
-        limits.iter().map(|(max_items, _)| *max_items).min().unwrap_or(usize::MAX)
+        limits.iter().map(|(settings, _)| settings.max_items).min().unwrap_or(usize::MAX)
+    }
+
+    /// Returns the target of the processor that waits least.
+    pub fn target(&self, kind: Kind) -> BatchTarget {
+        let limits = self.by_kind[kind as usize].0.lock();
+        limits
+            .iter()
+            .map(|(settings, _)| settings.target)
+            .min_by_key(|target| target.timeout)
+            .unwrap_or_default()
     }
 
     /// Returns false while a processor may not have been built yet.
@@ -132,7 +143,9 @@ mod tests {
         let limits = BatchLimits::new(&setup);
         let input = Consumer::new("exporter");
         input.fill(Input(limits.clone()));
-        let limit = |max_items, input: Consumer| BatchLimit::new(max_items, vec![input], &setup);
+        let limit = |max_items, input: Consumer| {
+            BatchLimit::new(BatchSettings { max_items, target: BatchTarget::default() }, vec![input], &setup)
+        };
         let current = || [Kind::Metrics, Kind::Logs].map(|kind| limits.max_items(kind));
 
         let metrics = limit(200, input.only(Kind::Metrics));

@@ -48,7 +48,7 @@ pub struct Exports {
 
 /// Settings for a component's own metrics. They are accepted for compatibility and have no effect, because
 /// these metrics have no high-cardinality labels.
-#[derive(Block, Clone, Debug, PartialEq)]
+#[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct DebugMetrics {
     /// Has no effect.
     #[syntax(default = true)]

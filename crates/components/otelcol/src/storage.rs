@@ -200,6 +200,6 @@ mod tests {
         assert_eq!(dir.metadata().unwrap().permissions().mode() & 0o777, 0o700);
         let queue = SendingQueue { storage: Some(storage), ..SendingQueue::defaults().unwrap() };
         let config = queue.config(otlp::Kind::Logs, "", Path::new("own"), &Retry::defaults().unwrap());
-        assert!(config.buffer.disk.unwrap().fsync);
+        assert_eq!(config.buffer.disk.unwrap().fsync, delivery::SyncPolicy::Always);
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use component::Fanout;
 use hashbrown::HashMap;
+use model::Receipt;
 use model::flow::{Downstream as _, TenantKey};
 use otlp::{Kind, Origin, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
@@ -49,6 +50,13 @@ impl Tenant {
     /// Wraps a valid export request with this many items as data of the tenant.
     pub fn part(&self, request: impl Into<bytes::Bytes>, items: usize) -> Part {
         Part { bytes: request.into(), items, origin: self.0.clone(), ..Part::default() }
+    }
+
+    /// Like [`Tenant::part`], for output that the sender of the current request waits for. Unless it is empty,
+    /// it must be passed on.
+    pub fn awaited_part(&self, request: impl Into<bytes::Bytes>, items: usize) -> Part {
+        let receipt = if items == 0 { Receipt::default() } else { Receipt::current() };
+        Part { receipt, ..self.part(request, items) }
     }
 }
 

@@ -18,6 +18,7 @@ use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody, ServerConfig}
 use prometheus::{IntCounter, IntCounterVec};
 use prost::Message as _;
 use proto::wire::{Malformed, Reader};
+use push_source::{ACK_TIMEOUT, RequestKey};
 use push_source::{Push, PushState, Rejection, WorkingMemory};
 use syntax::Block;
 
@@ -200,6 +201,7 @@ async fn accept_request(
         .map_err(|other| Rejection::Malformed(format!("Content-Encoding {other:?} not supported")))?;
     let (parts, body) = push_state.read(request, MAX_BYTES).await?;
     let processing = push_state.process(body, usize::MAX, move |push_state, body| {
+        let key = RequestKey::of_request(&parts, body);
         let mut working = WorkingMemory::new(body.len());
         let body = working.decompress(encoding, body, MAX_BYTES)?;
         // One owned copy of the body, and one of the decoded profiles.
@@ -212,15 +214,17 @@ async fn accept_request(
                 Decoded { profiles: vec![profile], skipped: 0 }
             }
         };
-        push_state.check_capacity(())?;
-        let next = push_state.downstream();
-        profiles.into_iter().for_each(|profile| next.consume(profile));
-
-        // The response is a success, because a client may resend all profiles after an error.
-        push_state.push.malformed.inc_by(skipped);
-        Ok(())
+        let request = push_state
+            .forward((), key, |next, _| profiles.into_iter().for_each(|profile| next.consume(profile)))?;
+        Ok((request, skipped))
     });
-    processing.await
+
+    let (request, skipped) = processing.await?;
+    request.wait(ACK_TIMEOUT).await?;
+
+    // The response is a success, because a client may resend all profiles after an error.
+    push_state.push.malformed.inc_by(skipped);
+    Ok(())
 }
 
 fn content_type(headers: &HeaderMap) -> &str {

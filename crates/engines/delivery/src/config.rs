@@ -22,7 +22,8 @@ pub struct Config {
 /// The backpressure policy for a full disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WhenFull {
-    /// The queue drops its oldest data, because the sources cannot wait.
+    /// The queue drops its oldest data, because some sources cannot wait. It reports that it is full when its
+    /// [protected](crate::Payload::is_protected) data has reached its share.
     #[default]
     DropOldest,
     /// The queue reports that it is full. Sources wait if all of their queues are full.
@@ -128,9 +129,21 @@ pub struct DiskConfig {
     /// The size limit in bytes. At the limit, the oldest samples are dropped and counted. `None` means
     /// [`DEFAULT_DISK_BYTES`], or [`VOLUME_PERCENT`] of the volume if that is less.
     pub max_bytes: Option<u64>,
-    /// Whether written data is synced to disk every second, so that it survives a power loss. Written data
-    /// survives a process crash either way.
-    pub fsync: bool,
+    /// When written data is synced to disk, so that it survives a power loss. It survives a process crash in
+    /// any case.
+    pub fsync: SyncPolicy,
+}
+
+/// When a queue syncs its files, once per second.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum SyncPolicy {
+    /// The system decides.
+    Never,
+    /// While the queue is behind, and at a stop. Data that is delivered in time need not reach the device.
+    #[default]
+    Backlog,
+    /// Whenever data was written.
+    Always,
 }
 
 /// The maximum number of shards. A higher setting usually means "no limit", and each shard is a task.

@@ -73,7 +73,7 @@ impl<P: Payload> OpenedDelivery<P> {
         let disk = config.buffer.disk.as_ref();
         let directory = disk.map(|disk| disk.directory.clone()).unwrap_or_default();
         let unusable = |source| StartError { directory: directory.clone(), source };
-        let log = disk.map(|disk| Log::open(&disk.directory, disk.max_bytes, disk.fsync));
+        let log = disk.map(|disk| Log::open(&disk.directory, disk.max_bytes));
         let log = log.transpose().map_err(unusable)?;
         let disk_limit = log.as_ref().map_or(0, |log| log.account.quota.limit());
 

@@ -43,6 +43,17 @@ pub(crate) fn make_private(path: &Path) -> io::Result<()> {
     }
 }
 
+/// Makes the content of a file survive a power loss.
+pub(crate) fn sync(path: &Path) -> io::Result<()> {
+    open(path, OpenOptions::new().append(true))?.sync_data()
+}
+
+/// Gives a file another name, and replaces the file that has it.
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+    inject(to)?;
+    fs::rename(from, to)
+}
+
 /// Makes the names of new files in a directory survive a power loss, if the file system supports that.
 pub(crate) fn sync_directory(path: &Path) -> io::Result<()> {
     inject(path)?;

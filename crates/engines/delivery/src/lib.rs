@@ -39,12 +39,12 @@ mod worker;
 pub use budget::limit_volume;
 pub use config::{
     BufferConfig, Config, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, MIN_DISK_BYTES, QueueConfig,
-    RateLimit, RetryLimit, SendOrder, VOLUME_PERCENT, WhenFull,
+    RateLimit, RetryLimit, SendOrder, SyncPolicy, VOLUME_PERCENT, WhenFull,
 };
 pub use counters::{Counters, GaugeShare, PendingGauge};
 pub use dead_letters::{
-    DeadLetterGroup, DeadLetterRegistry, DeadLetterSummary, DeadLetters, DropReason, EndpointId,
-    ReplayReport, read_dead_letters,
+    DeadLetterGroup, DeadLetterRegistry, DeadLetterSummary, DeadLetters, DropReason, EndpointId, LetterBatch,
+    LetterExport, ReplayReport, read_dead_letters,
 };
 pub use delivery::{Delivery, OpenedDelivery, StartError};
 pub use endpoint::Endpoint;
@@ -57,7 +57,7 @@ pub use protocol::{BuiltRequest, Protocol, StreamId};
 pub use queue::{EnqueueError, HeldPushes, Release, TenantBound};
 pub use records::Records;
 pub use rejected_share::HeavyRejection;
-pub use response::{Outcome, RejectedRows, Response, classify, is_web_page, is_wrong_setting, is_wrong_url};
+pub use response::{Meaning, Outcome, RejectedRows, Response, wording};
 pub use retry::retry_after;
 pub use spool::{Cause, Inspection, Log, Losses, Problem, inspect, is_in_use, rows_on_disk};
 pub use status::{Failure, LogRateLimiter, Status};

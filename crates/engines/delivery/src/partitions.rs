@@ -68,9 +68,13 @@ pub(crate) fn open_existing<P: Payload>(main: &Endpoint<P>) -> io::Result<Worker
 
 /// Opens a partition. `others` is the number of existing partitions.
 fn open_partition<P: Payload>(main: &Endpoint<P>, key: PartitionKey, others: usize) -> io::Result<Worker<P>> {
-    let log = main.config.buffer.disk.as_ref().zip(main.quota()).map(|(disk, quota)| {
-        Log::open_shared(&disk.directory.join(DIRECTORY).join(key.name()), &quota, disk.fsync)
-    });
+    let log = main
+        .config
+        .buffer
+        .disk
+        .as_ref()
+        .zip(main.quota())
+        .map(|(disk, quota)| Log::open_shared(&disk.directory.join(DIRECTORY).join(key.name()), &quota));
     let log = log.transpose()?;
 
     let mut config = main.config.clone();

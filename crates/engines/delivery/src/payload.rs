@@ -2,7 +2,8 @@
 
 use std::ops::{AddAssign, SubAssign};
 
-use model::Rejection;
+use model::SharedReceipts;
+use model::flow::BatchTarget;
 
 use crate::records::Records;
 
@@ -10,8 +11,6 @@ use crate::records::Records;
 pub trait Payload: Clone + Send + Sync + 'static {
     /// The name of the rows in messages, such as `samples`.
     const ROW_NAME: &'static str;
-    /// Whether [`Payload::acknowledge`] does anything.
-    const NEEDS_ACK: bool = false;
     /// The average weight of a row, in the unit of [`Payload::weight`].
     const ROW_WEIGHT: usize = 1;
     /// A source whose payloads must also precede the later payloads of all other sources. While a queue has
@@ -30,6 +29,22 @@ pub trait Payload: Clone + Send + Sync + 'static {
     /// should agree on it, so that they keep their order too.
     fn affinity(&self) -> u64 {
         self.source()
+    }
+
+    /// Identifies the target or the sender of all rows, so that one whose data keeps being rejected can be kept
+    /// apart from the others.
+    fn target(&self) -> u64 {
+        self.affinity()
+    }
+
+    /// Whether the payload has no order relative to other sources, so that any idle shard may send it.
+    fn is_independent(&self) -> bool {
+        false
+    }
+
+    /// Returns how long the payload waits for others, if that is longer than the queue's own settings require.
+    fn batch_target(&self) -> BatchTarget {
+        BatchTarget::default()
     }
 
     /// Whether the rows may be sent concurrently, because none depends on another. It must be cheap for
@@ -107,17 +122,28 @@ pub trait Payload: Clone + Send + Sync + 'static {
         false
     }
 
-    /// Acknowledges that the payload is delivered, on disk, or permanently dropped and counted. A payload
-    /// that is dropped without this call counts as lost.
-    fn acknowledge(&self) {}
+    /// Returns the receipts. The queue acknowledges them when the payload is delivered, on disk, or
+    /// permanently dropped and counted. Otherwise it counts as lost.
+    fn receipts(&self) -> &SharedReceipts {
+        static NONE: SharedReceipts = SharedReceipts::NONE;
+        &NONE
+    }
 
     /// Whether its senders wait for the receiver's response, so that a disk write does not acknowledge it.
     fn awaits_response(&self) -> bool {
         false
     }
 
-    /// Reports that some rows were dropped. Senders that are still waiting receive the cause.
-    fn reject(&self, _rejection: &Rejection) {}
+    /// Whether a sender waits for its disk write.
+    fn awaits_write(&self) -> bool {
+        self.receipts().is_awaited() && !self.awaits_response()
+    }
+
+    /// Whether a queue with [`WhenFull::DropOldest`](crate::WhenFull::DropOldest) must drop other data in its
+    /// place, because a sender relies on the acknowledgment. [`Codec::is_protected`] must agree.
+    fn is_protected(&self) -> bool {
+        false
+    }
 }
 
 /// What a receiver requires of the order of a source's rows. A queue sends them in order in any case.
@@ -136,6 +162,9 @@ pub enum OrderRequirement {
 pub trait Codec: Default + Send + 'static {
     /// The payload type.
     type Payload: Payload;
+
+    /// Whether [`Codec::is_protected`] is true for any record.
+    const HAS_PROTECTED_RECORDS: bool = false;
 
     /// Returns a codec that reads the file that this one writes. It may share data that is still in memory.
     fn reader(&self) -> Self {
@@ -161,6 +190,11 @@ pub trait Codec: Default + Send + 'static {
     /// # Errors
     /// Fails if the record is malformed despite a valid checksum.
     fn read(&mut self, content: &[u8]) -> Result<Option<RecordHeader>, MalformedRecord>;
+
+    /// Returns [`Payload::is_protected`] for the content of a record, without decoding it.
+    fn is_protected(_content: &[u8]) -> bool {
+        false
+    }
 
     /// Decodes the payload of a record that was passed to [`Codec::read`].
     ///

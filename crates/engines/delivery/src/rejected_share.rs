@@ -6,7 +6,7 @@ use std::time::Duration;
 use error_kind::ClassifiedError;
 use tokio::time::Instant;
 
-use crate::response::{is_tenant_limit, without_data};
+use crate::response::without_data;
 use crate::status::INCIDENT_WINDOW;
 
 /// The share at which the condition starts. A few invalid series or lines stay far below it.
@@ -62,17 +62,14 @@ impl RejectedShare {
         self.update(now, |period| period.stored += rows);
     }
 
-    /// Records rows that the receiver has certainly rejected, and further ones that it may have stored.
+    /// Records rows that the receiver has certainly rejected, and further ones of which it probably rejected many.
     pub fn record_rejected(
         &mut self,
         certain: usize,
-        unconfirmed: usize,
+        suspected: usize,
         error: &ClassifiedError,
         now: Instant,
     ) {
-        // One invalid series in each request must not look like a total loss. But at the tenant's limit, all
-        // data of each new pod is lost, and the error does not show how much that is.
-        let suspected = if is_tenant_limit(&error.message) { unconfirmed } else { 0 };
         let rows = certain + suspected;
 
         self.update(now, |period| {

@@ -85,7 +85,10 @@ impl ShardSizer {
         let required = rate * seconds_per_sample;
 
         let desired = (required.ceil() as usize).clamp(config.min_shards, config.max_shards);
-        let is_within_tolerance = (required - current as f64).abs() <= TOLERANCE * current as f64;
+        // Too few shards leave a backlog, which would have to grow until it exceeds the tolerance.
+        let is_behind = desired > current && observed.backlog > 0.0;
+        let is_within_tolerance =
+            !is_behind && (required - current as f64).abs() <= TOLERANCE * current as f64;
         Recommendation { desired, change: (desired != current && !is_within_tolerance).then_some(desired) }
     }
 }

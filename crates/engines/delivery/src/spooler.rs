@@ -12,9 +12,11 @@ use std::time::Duration;
 use attribution::spawn_blocking;
 use tokio::sync::oneshot;
 use tokio::task::JoinError;
+use tokio::time::timeout;
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::dispatcher;
 
+use crate::config::SyncPolicy;
 use crate::endpoint::{Endpoint, log};
 use crate::payload::Payload;
 use crate::queue::{Parked, PendingWrite, Phase};
@@ -26,6 +28,8 @@ const WRITE_BYTES: usize = 4 << 20;
 /// The minimum interval for saving acknowledgements and syncing writes. It bounds the duplicates after a
 /// crash and the loss after a power failure.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// If the work of a round takes longer, the data that senders wait for is sent without waiting for more.
+const SLOW_DISK: Duration = Duration::from_millis(250);
 /// The delay before a failed disk operation is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How often a log that has segments checks that they still exist. Each write checks that too.
@@ -132,7 +136,17 @@ impl<P: Payload> Spool<P> {
     /// Does all work that is due, on a blocking thread that logs where the task does.
     async fn work(self, phase: Phase) -> Result<Self, JoinError> {
         let subscriber = dispatcher::get_default(Clone::clone);
-        spawn_blocking(move || dispatcher::with_default(&subscriber, || self.work_blocking(phase))).await
+        let endpoint = self.endpoint.clone();
+        let mut work =
+            spawn_blocking(move || dispatcher::with_default(&subscriber, || self.work_blocking(phase)));
+
+        if let Ok(spool) = timeout(SLOW_DISK, &mut work).await {
+            return spool;
+        }
+        endpoint.update_queue(|queue| queue.set_disk_slow(true));
+        let spool = work.await;
+        endpoint.with_queue(|queue| queue.set_disk_slow(false));
+        spool
     }
 
     fn work_blocking(mut self, phase: Phase) -> Self {
@@ -140,7 +154,14 @@ impl<P: Payload> Spool<P> {
             self.recover().unwrap_or_else(|error| self.record_write_error(&error));
         }
 
-        while self.is_recovered && self.run_round(phase) {}
+        // A steady input always has another round, and must not look like a slow disk.
+        let started = std::time::Instant::now();
+        while self.is_recovered && self.run_round(phase) {
+            if phase == Phase::Running && started.elapsed() > SLOW_DISK / 4 {
+                self.endpoint.spool.notify_one();
+                break;
+            }
+        }
         self
     }
 
@@ -198,7 +219,8 @@ impl<P: Payload> Spool<P> {
         writes.iter().for_each(|write| self.read_gate.record_payload(write.payload.bytes()));
         let (parked, read_bytes) = self.select_reads(may_replay);
         let has_data = !writes.is_empty() || !parked.is_empty() || read_bytes > 0;
-        let must_save = may_save && self.log.is_unsaved();
+        let must_sync = may_save && self.must_sync(phase);
+        let must_save = must_sync || may_save && self.log.is_unsaved();
         if !(has_data || must_verify || must_save || self.log.account.must_evict()) {
             self.update_usage();
             return false;
@@ -226,11 +248,30 @@ impl<P: Payload> Spool<P> {
             self.mark_missing_records_unwritten();
         }
 
-        let saved = if may_save { self.log.save() } else { Ok(()) };
+        let mut saved = if may_save { self.log.save() } else { Ok(()) };
+        // The writes of this round may be the first that need it.
+        if must_sync || has_written && may_save && self.must_sync(phase) {
+            saved = saved.and(self.log.sync());
+        }
         self.saved_at = if may_save { Instant::now() } else { self.saved_at };
         self.update_usage();
         self.record_result(written.and(saved).map(|()| has_written || must_save));
         has_written || has_read || is_postponed || must_rewrite
+    }
+
+    /// Returns whether the log has writes that must survive a power loss.
+    fn must_sync(&self, phase: Phase) -> bool {
+        let policy = self.endpoint.config.buffer.disk.as_ref().map(|disk| disk.fsync);
+
+        self.log.is_unsynced()
+            && match policy.unwrap_or_default() {
+                SyncPolicy::Never => false,
+                SyncPolicy::Backlog => self.endpoint.with_queue(|queue| match phase {
+                    Phase::Running => queue.is_behind(Instant::now()),
+                    Phase::Final => queue.usage().rows > 0 || self.log.is_behind(),
+                }),
+                SyncPolicy::Always => true,
+            }
     }
 
     /// Returns the parked payloads to read, and otherwise how many bytes of unread records.

@@ -109,6 +109,9 @@ pub(crate) enum LossScope {
         /// The rows that count as lost although they may be stored.
         unconfirmed: usize,
     },
+    /// Likewise, and the tenant is at a limit, at which a new pod loses all its data. Otherwise one invalid
+    /// series in each request would look like a total loss.
+    NewSeries { unconfirmed: usize },
     /// It has stored nothing of the request.
     Request,
     /// The data was valid, and has run out of retries.
@@ -139,7 +142,7 @@ impl RejectionTracker {
             *self = Self { total_since: self.total_since, ..Self::default() };
         }
 
-        let is_partial = matches!(scope, LossScope::Rows { .. });
+        let is_partial = matches!(scope, LossScope::Rows { .. } | LossScope::NewSeries { .. });
         self.total_since = (!is_partial).then_some(self.total_since.unwrap_or(now));
         self.is_total = scope == LossScope::Endpoint
             || self.total_since.is_some_and(|at| now >= at + MAX_TOTAL_REJECTION);

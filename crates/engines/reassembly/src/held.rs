@@ -53,12 +53,14 @@ impl<H> HeldRecord<H> {
         self.text.push_str(part);
 
         self.parts += 1;
-        self.receipts.extend(receipts);
+        self.receipts.extend(receipts.into_iter().map(Receipt::unless_awaited).filter(Receipt::is_tracked));
     }
 
-    /// Removes all parts, and returns their text and their receipts.
+    /// Removes all parts, and returns their text and their receipts. A sender that waits does so for the
+    /// records that its request completes.
     #[must_use]
     pub fn take(&mut self) -> (String, Vec<Receipt>) {
+        self.receipts.extend(Some(Receipt::current()).filter(Receipt::is_tracked));
         self.parts = 0;
         self.reservation = RecordReservation::default();
         (std::mem::take(&mut self.text), std::mem::take(&mut self.receipts))

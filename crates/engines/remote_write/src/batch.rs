@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use delivery::{OrderRequirement, Payload};
 use memory::Budget;
+use model::SharedReceipts;
 use model::{Batch, Details, Layout, Slot};
 
 use crate::codec::ColumnCodec;
@@ -57,6 +58,10 @@ pub(crate) struct Envelope {
     /// of a [`shared_push_source`].
     pub arrival_time: Option<i64>,
     pub labeling: Labeling,
+    /// Whether a source has acknowledged the batch to its sender, or is going to.
+    pub is_protected: bool,
+    /// Not stored.
+    pub receipts: SharedReceipts,
 }
 
 /// Whether the endpoint that sends a batch applies its external labels and write relabeling.
@@ -80,6 +85,12 @@ impl QueuedBatch {
     #[must_use]
     pub fn arriving_by(batch: Batch, time: i64) -> Self {
         Self(batch, Envelope { arrival_time: Some(time), ..Envelope::default() })
+    }
+
+    /// Sets [`Payload::is_protected`].
+    #[must_use]
+    pub fn with_protection(self, is_protected: bool) -> Self {
+        Self(self.0, Envelope { is_protected, ..self.1 })
     }
 
     /// Returns such a batch for the input of an endpoint. The start of its slot carries that time.
@@ -118,7 +129,10 @@ impl QueuedBatch {
             timestamps: batch.timestamps.as_ref().map(|all| all[rows].into()),
             ..batch.clone()
         };
-        Self(slice.with_details(details.unwrap_or_default()), self.1.clone())
+        Self(
+            slice.with_details(details.unwrap_or_default()),
+            Envelope { receipts: SharedReceipts::NONE, ..self.1.clone() },
+        )
     }
 
     /// Visits each run of samples with the same `job` and `instance`, with its length.
@@ -179,6 +193,10 @@ impl Payload for QueuedBatch {
         }
     }
 
+    fn target(&self) -> u64 {
+        hash_target_labels(&self.0.layout).unwrap_or_else(|| self.affinity())
+    }
+
     /// Exemplars without samples must follow the batch that creates their series.
     fn has_distinct_series(&self) -> bool {
         !self.0.is_exemplars_only() && (self.0.timestamps.is_none() || self.0.layout.duplicates().is_none())
@@ -197,13 +215,27 @@ impl Payload for QueuedBatch {
         self.1.tenant.as_deref().unwrap_or_default()
     }
 
-    /// Tenants are groups too, so that a request collects the batches of its tenant from the whole lane.
+    /// Tenants are groups too, so that a request collects the batches of its tenant from the whole lane. So
+    /// are pushes, because a receiver may reject a whole request for the mistake of one sender.
     fn group(&self) -> u64 {
         let replica = crate::replica::group(&self.0.layout);
-        let Some(tenant) = &self.1.tenant else { return replica };
+        let source = self.0.source;
+        let is_pushed = self.1.is_protected || Self::is_pushed(source) || !Self::can_move(source);
+        if self.1.tenant.is_none() && !is_pushed {
+            return replica;
+        }
+
         let mut hasher = DefaultHasher::new();
-        (replica, tenant).hash(&mut hasher);
+        (replica, &self.1.tenant, is_pushed).hash(&mut hasher);
         hasher.finish()
+    }
+
+    fn receipts(&self) -> &SharedReceipts {
+        &self.1.receipts
+    }
+
+    fn is_protected(&self) -> bool {
+        self.1.is_protected
     }
 
     fn tenant(&self) -> Option<&str> {

@@ -1,7 +1,7 @@
 //! Classifies the responses of remote write receivers, beyond the rules that all protocols share. This module
 //! does no I/O.
 
-use delivery::{ErrorKind, Outcome, RejectedRows, is_web_page, is_wrong_url};
+use delivery::{ErrorKind, Meaning, Outcome, RejectedRows};
 
 use crate::encode::{Message, Tally};
 use crate::negotiation::{Compression, Encoding, UnsupportedPart};
@@ -46,8 +46,8 @@ pub fn unwritten(response: &Response, request: RequestInfo) -> Option<Tally> {
     is_reported.then(|| request.sent.saturating_sub(response.written.or(unreported)))
 }
 
-/// Classifies a response.
-pub fn classify(response: &Response, request: RequestInfo) -> Classification {
+/// Classifies a response, given the result of [`parse`].
+pub fn classify(response: &Response, parsed: &delivery::Response, request: RequestInfo) -> Classification {
     let RequestInfo { encoding, confirmed, .. } = request;
     let zstd = encoding.compression == Compression::Zstd;
     let v2 = encoding.message == Message::V2;
@@ -60,12 +60,13 @@ pub fn classify(response: &Response, request: RequestInfo) -> Classification {
         return Classification::Data(Outcome::Partial(RejectedRows::Exactly(rejected)));
     }
 
-    let outcome = delivery::classify(response.status, text);
+    let outcome = parsed.outcome;
     let unwritten = unwritten(response, request).map(|unwritten| unwritten.samples + unwritten.histograms);
     let is_about_samples = matches!(outcome, Outcome::Partial(_))
-        || delivery::is_wrong_setting(response.status, text)
+        || parsed.meaning == Meaning::WrongSetting
         || PROMETHEUS_ERRORS.iter().any(|error| text.starts_with(error));
-    let may_be_encoding_error = unwritten.is_none() && !is_about_samples && !(confirmed && is_web_page(text));
+    let may_be_encoding_error =
+        unwritten.is_none() && !is_about_samples && !(confirmed && parsed.meaning == Meaning::WebPage);
 
     Classification::Data(match (response.status, outcome, unwritten) {
         (_, Outcome::TooLarge, _) => outcome,
@@ -92,7 +93,7 @@ pub fn classify(response: &Response, request: RequestInfo) -> Classification {
         // Thanos responds with 409, and Amazon Managed Service for Prometheus with an empty 400, after
         // storing the valid samples. The specification forbids a retry.
         (status, _, None) if status == 409 || text.is_empty() || outcome != Outcome::Rejected => {
-            match rejected_samples(text) {
+            match rejected_samples(&delivery::wording(text)) {
                 0 => Outcome::Partial(RejectedRows::Unknown),
                 rows => Outcome::Partial(RejectedRows::Exactly(rows)),
             }
@@ -122,49 +123,45 @@ fn rejected_samples(text: &str) -> usize {
     distinct.into_iter().fold(0, |sum, (count, _)| count.saturating_add(sum))
 }
 
-/// Returns the kind of the error that a response reports.
-pub fn error_kind(response: &Response) -> ErrorKind {
-    if response.status == 404 && response.body_excerpt.contains(RECEIVER_DISABLED_MESSAGE) {
-        return ErrorKind::RemoteWriteDisabled;
+/// Applies the rules that all protocols share, and adds advice if the cause is known.
+pub fn parse(response: &Response) -> delivery::Response {
+    let text = send::excerpt(response.body_excerpt.trim());
+    let mut parsed = delivery::Response::parse(response.status, text);
+
+    let retry_after = response.retry_after.as_deref();
+    parsed.retry_after = retry_after.and_then(|value| delivery::retry_after(value, wall_clock::now()));
+    if response.status == 404 && text.contains(RECEIVER_DISABLED_MESSAGE) {
+        parsed.error_kind = ErrorKind::RemoteWriteDisabled;
     }
 
-    ErrorKind::of_status(response.status)
+    parsed.remark = advice(&parsed).map(Into::into);
+    parsed
 }
 
-/// Describes a response or error, with advice if the cause is known.
-pub fn describe(result: &Result<Response, PostError>) -> String {
-    let response = match result {
-        Err(error) => return error.to_string(),
-        Ok(response) => response,
-    };
+fn advice(response: &delivery::Response) -> Option<&'static str> {
+    let is_not_from_receiver = matches!(response.meaning, Meaning::WebPage | Meaning::WrongUrl);
 
-    let text = send::excerpt(response.body_excerpt.trim());
-    let is_not_from_receiver = is_web_page(text) || is_wrong_url(response.status, text);
-    let text = if is_web_page(text) { "a web page" } else { text };
-
-    let advice = match response.status {
-        300..=399 => {
-            " (the redirect cannot be followed with a request body: set `url` to the redirect target)"
+    Some(match response.status {
+        300..=399 => "the redirect cannot be followed with a request body: set `url` to the redirect target",
+        401 | 403 => "the samples are kept: check the endpoint's credentials",
+        404 if response.error_kind == ErrorKind::RemoteWriteDisabled => {
+            "the samples are kept: restart Prometheus with this flag"
         }
-        401 | 403 => " (the samples are kept: check the endpoint's credentials)",
-        404 if text.starts_with(RECEIVER_DISABLED_MESSAGE) => {
-            " (the samples are kept: restart Prometheus with this flag)"
-        }
-        404 | 405 | 410 => " (the samples are kept: check `url`, it is not a remote write endpoint)",
-        415 => " (the samples are kept: check `url`, remote write receivers do not return this status)",
+        404 | 405 | 410 => "the samples are kept: check `url`, it is not a remote write endpoint",
+        415 => "the samples are kept: check `url`, remote write receivers do not return this status",
         // A gateway responds with its own error page while the receiver behind it is down.
-        500 | 502..=599 if is_not_from_receiver => " (the samples are kept and will be retried)",
+        500 | 502..=599 if is_not_from_receiver => "the samples are kept and will be retried",
         _ if is_not_from_receiver && response.status != 413 => {
-            " (the samples are kept: check `url`, the response is not from a remote write receiver)"
+            "the samples are kept: check `url`, the response is not from a remote write receiver"
         }
-        500..=599 if delivery::classify(response.status, text) == Outcome::Failed => {
-            " (the samples are kept and will be retried)"
-        }
-        _ => "",
-    };
+        500..=599 if response.outcome == Outcome::Failed => "the samples are kept and will be retried",
+        _ => return None,
+    })
+}
 
-    let colon = if text.is_empty() { "" } else { ": " };
-    format!("status {}{colon}{text}{advice}", response.status)
+/// Describes a failed request.
+pub fn describe(result: &Result<Response, PostError>) -> String {
+    result.as_ref().map_or_else(ToString::to_string, |response| parse(response).error().message)
 }
 
 #[cfg(test)]
@@ -177,6 +174,10 @@ mod tests {
     const REJECTED: Classification = Classification::Data(Outcome::Rejected);
     const RETRY: Classification = Classification::Data(Outcome::Failed);
     const TOO_LARGE: Classification = Classification::Data(Outcome::TooLarge);
+
+    fn classify(response: &Response, request: RequestInfo) -> Classification {
+        super::classify(response, &parse(response), request)
+    }
 
     fn exactly(rows: usize) -> Classification {
         Classification::Data(Outcome::Partial(RejectedRows::Exactly(rows)))

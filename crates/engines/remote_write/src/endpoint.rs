@@ -6,6 +6,7 @@ use std::time::Duration;
 use delivery::{DrainResult, Endpoint, OpenedDelivery, Payload as _, StartError, Status};
 use model::flow::{Consume, QueueControl as _, Samples, Visitor};
 use model::{Batch, Labels};
+use model::{Receipt, SharedReceipts};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -211,6 +212,7 @@ fn sender(
         families,
         client: post,
         templates: Mutex::default(),
+        histograms_resume_at: Mutex::default(),
         config,
     }
 }
@@ -259,7 +261,14 @@ impl EndpointInput {
 
         let tally = Tally::from_batch(batch);
         if tally.histograms > 0 && !self.content.native_histograms {
-            self.reporter.report_disabled_histograms(tally.histograms);
+            let advice = "remove send_native_histograms = false to send them";
+            self.reporter.report_disabled_histograms(tally.histograms, advice);
+        }
+
+        queued.1.receipts = SharedReceipts::new([Receipt::current()]);
+        queued.1.is_protected = queued.1.receipts.is_tracked();
+        if queued.0.slot.is_some() && !QueuedBatch::is_pushed(queued.0.source) {
+            self.endpoint.reserve_share_of_scrapes();
         }
 
         self.record_arrival(&mut queued);

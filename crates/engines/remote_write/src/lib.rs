@@ -30,7 +30,8 @@ pub use config::{Config, ConfigError, MetadataConfig};
 pub use delivery::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use delivery::{
     BufferConfig, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, DrainResult, FINAL_RESPONSE_TIMEOUT,
-    Failure, MIN_DISK_BYTES, QueueConfig, RateLimit, SendOrder, StartError, Status, VOLUME_PERCENT,
+    Failure, MIN_DISK_BYTES, QueueConfig, RateLimit, SendOrder, StartError, Status, SyncPolicy,
+    VOLUME_PERCENT,
 };
 pub use delivery::{DeadLetters, EnqueueError, MalformedRecord, Payload, TenantBound, TenantHash};
 pub use encode::{Content, Message, Tally};

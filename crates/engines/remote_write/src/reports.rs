@@ -86,8 +86,8 @@ impl Reporter {
         }
     }
 
-    /// Reports native histograms that the endpoint is not configured to send.
-    pub fn report_disabled_histograms(&self, histograms: usize) {
+    /// Reports native histograms that the endpoint or its receiver does not accept.
+    pub fn report_disabled_histograms(&self, histograms: usize, advice: &str) {
         self.metrics.disabled_histograms.inc_by(histograms as u64);
         if self.disabled_log.lock().check(Instant::now(), ADVICE_LOG_INTERVAL).is_some() {
             warn!(
@@ -95,7 +95,7 @@ impl Reporter {
                 remote_name = &*self.name,
                 url = &*self.url,
                 dropped_total = self.metrics.disabled_histograms.get(),
-                "dropping native histograms; set send_native_histograms = true to send them"
+                "dropping native histograms; {advice}"
             );
         }
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use delivery::Meaning;
 use delivery::{BuiltRequest, ErrorKind, Outcome, Protocol, RejectedRows};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -15,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use tracing::Instrument as _;
 
 use crate::batch::{Labeling, QueuedBatch};
-use crate::classify::{Classification, RequestInfo, classify, describe, error_kind, unwritten};
+use crate::classify::{Classification, RequestInfo, classify, describe, parse, unwritten};
 use crate::config::Config;
 use crate::encode::{Encoder, Message, RowCounts, Scratch, Tally, TemplateUsage};
 use crate::metadata::FamilyTracker;
@@ -32,6 +33,10 @@ pub(crate) const EMPTY_REQUEST: &[u8] = &[0];
 pub(crate) const PROBE_ENCODING: Encoding =
     Encoding { message: Message::V1, compression: Compression::Snappy };
 
+/// How long native histograms are left out after the receiver has reported them as disabled. Each further
+/// attempt costs it one request.
+const HISTOGRAM_BACKOFF: Duration = Duration::from_secs(300);
+
 /// The state that all shards of an endpoint share.
 pub(crate) struct Sender {
     pub config: Config,
@@ -47,6 +52,8 @@ pub(crate) struct Sender {
     pub client: BoxedPost,
     /// The template statistics at the last tick.
     pub templates: Mutex<[TemplateUsage; 6]>,
+    /// Set if the receiver has reported native histograms as disabled.
+    pub histograms_resume_at: Mutex<Option<Instant>>,
 }
 
 /// An encoder for each message.
@@ -116,7 +123,7 @@ impl Protocol for Sender {
         }
 
         if let (Some(series), Outcome::Rejected | Outcome::TooLarge) = (&request.series, response.outcome) {
-            response.message = format!("{} (series {series})", response.message);
+            response.remark = Some(format!("series {series}").into());
         }
         response
     }
@@ -148,6 +155,10 @@ impl Protocol for Sender {
         self.reporter.metrics.count_omitted(&request.counts);
         if request.counts.unsupported > 0 {
             self.reporter.report_unsupported_histograms();
+        }
+        if request.counts.omitted_histograms > 0 {
+            let advice = "enable them in the receiver, which rejects them";
+            self.reporter.report_disabled_histograms(request.counts.omitted_histograms, advice);
         }
     }
 
@@ -201,6 +212,7 @@ impl Sender {
         let tenant = payloads.peek().and_then(|(queued, _)| queued.1.tenant.clone());
         let encoder = self.encoders_for(tenant.as_deref()).for_message(encoding.message);
 
+        let omits_histograms = self.histograms_resume_at.lock().is_some_and(|at| Instant::now() < at);
         let now = now_millis();
         let mut request = encoder.new_request(shard.last_bytes + shard.last_bytes / 8, scratch);
         request.limit(max_bytes);
@@ -214,6 +226,7 @@ impl Sender {
                 Labeling::Pending => encoder,
                 Labeling::Done => self.verbatim_encoders.for_message(encoding.message),
             };
+            encoder.omit_histograms(omits_histograms);
             let to = encoder.add(&mut request, batch, from, min_timestamp, scratch);
             rows += to - from;
 
@@ -345,12 +358,17 @@ impl Sender {
         let (current, confirmed) = self.negotiation.current(now);
         let request = RequestInfo { sent, encoding, confirmed: confirmed && current == encoding };
 
-        let outcome = match classify(response, request) {
+        let mut parsed = parse(response);
+        parsed.outcome = match classify(response, &parsed, request) {
+            _ if parsed.meaning == Meaning::HistogramsDisabled && sent.histograms > 0 => {
+                *self.histograms_resume_at.lock() = Some(now + HISTOGRAM_BACKOFF);
+                Outcome::Renegotiated
+            }
             Classification::Data(outcome) => outcome,
             Classification::UnsupportedEncoding(part) => {
                 match self.negotiation.record_unsupported(encoding, part, now) {
                     NegotiationAction::Resend { abandoned } => {
-                        self.reporter.report_fallback(abandoned, &describe(result));
+                        self.reporter.report_fallback(abandoned, &parsed.error().message);
                         Outcome::Renegotiated
                     }
                     NegotiationAction::Retry => Outcome::Failed,
@@ -359,18 +377,15 @@ impl Sender {
         };
 
         // The queue logs the message of an accepted request as a warning.
-        let is_success = outcome == Outcome::Accepted && response.status < 300;
-        let message = if is_success { String::new() } else { describe(result) };
-
-        let retry_after = response.retry_after.as_deref();
-        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, wall_clock::now()));
-        delivery::Response {
-            outcome,
-            status: response.status,
-            retry_after,
-            message,
-            error_kind: error_kind(response),
+        if parsed.outcome == Outcome::Accepted && response.status < 300 {
+            parsed.message.clear();
+        } else if parsed.message.is_empty() {
+            parsed.message =
+                format!("status {} {}", response.status, crate::send::excerpt(&response.body_excerpt))
+                    .trim_end()
+                    .into();
         }
+        parsed
     }
 
     async fn attempt(&self, encoded: &EncodedRequest, retries: u32) -> Result<Response, PostError> {
@@ -401,13 +416,8 @@ pub(crate) async fn probe_response(
     request: impl Future<Output = Result<Response, PostError>>,
     limit: Duration,
 ) -> delivery::Response {
-    let result = with_timeout(request, limit).await;
-    let message = describe(&result);
-
-    match result {
-        Ok(Response { status, body_excerpt, .. }) => {
-            delivery::Response::new(delivery::classify(status, &body_excerpt), status, message)
-        }
+    match with_timeout(request, limit).await {
+        Ok(response) => parse(&response),
         Err(PostError(error)) => delivery::Response::transport_error(error),
     }
 }

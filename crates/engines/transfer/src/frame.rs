@@ -12,6 +12,7 @@
 //! ID was accepted. Otherwise it ends the stream, so that the frame never will be.
 
 use bytes::{Buf as _, BufMut as _, Bytes};
+use delivery::LetterBatch;
 use delivery::{Codec, MalformedRecord, Payload, Records};
 
 /// Takes the place of the records in a query. It is shorter than the length of a record.
@@ -154,8 +155,29 @@ pub(crate) fn decode<C: Codec>(
     Ok(payloads)
 }
 
+/// Encodes dead letters as `length of the notes u32 │ notes │ ( record length u32 │ record )…`.
+pub fn encode_letters<P: Payload>(notes: &[u8], payloads: &[P]) -> Bytes {
+    let mut body = [&(notes.len() as u32).to_le_bytes(), notes].concat();
+    let mut codec = P::Codec::for_peer();
+
+    payloads.iter().for_each(|payload| put_payload(&mut body, &mut codec, payload));
+    body.into()
+}
+
+/// Reverses [`encode_letters`].
+///
+/// # Errors
+/// Fails if the body is malformed.
+pub fn decode_letters<P: Payload>(mut body: &[u8]) -> Result<LetterBatch<P>, MalformedRecord> {
+    let length = body.try_get_u32_le().map_err(|_| MalformedRecord)?;
+    let (notes, records) = body.split_at_checked(length as usize).ok_or(MalformedRecord)?;
+
+    Ok(LetterBatch { notes: notes.to_vec(), payloads: decode(records, &mut P::Codec::for_peer())? })
+}
+
 /// Fuzzing entry point for frames. The payloads of a valid frame must encode to a valid frame.
 pub fn fuzz_frame<P: Payload>(data: &[u8]) {
+    drop(decode_letters::<P>(data));
     let Ok((_, records)) = split(data) else { return };
     let Ok(payloads) = decode(records, &mut P::Codec::for_peer()) else { return };
 

@@ -26,7 +26,7 @@ use delivery::MalformedRecord;
 pub use destination::Router;
 #[doc(hidden)]
 pub use frame::fuzz_frame;
-pub use frame::{FrameWriter, Reply};
+pub use frame::{FrameWriter, Reply, decode_letters, encode_letters};
 pub use receiver::{ReceiveError, Receiver};
 pub use shipment::{Shipped, ship};
 

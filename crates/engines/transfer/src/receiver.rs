@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use delivery::{Codec, Endpoint, EnqueueError, MalformedRecord, Payload};
+use model::Receipt;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
@@ -79,10 +80,27 @@ impl<P: Payload> Receiver<P> {
     /// # Errors
     /// See [`ReceiveError`].
     pub async fn receive(self: Arc<Self>, frame: Bytes) -> Result<Reply, ReceiveError> {
+        self.receive_with(frame, Receipt::default()).await
+    }
+
+    /// Like [`Receiver::receive`], for a router that forwards the payloads in the scope of a `receipt`.
+    ///
+    /// # Errors
+    /// See [`ReceiveError`].
+    pub async fn receive_with(
+        self: Arc<Self>,
+        frame: Bytes,
+        receipt: Receipt,
+    ) -> Result<Reply, ReceiveError> {
         let receiver = Arc::downgrade(&self);
         let queue = self.destination.queue();
         let now = Instant::now();
-        let result = attribution::spawn_blocking(move || self.accept(&frame, now)).await;
+        let result = attribution::spawn_blocking(move || {
+            let reply = receipt.scope(|| self.accept(&frame, now));
+            receipt.acknowledge();
+            reply
+        })
+        .await;
 
         drop(attribution::spawn(async move {
             sleep(IDLE_TIMEOUT).await;

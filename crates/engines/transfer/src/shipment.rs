@@ -167,7 +167,7 @@ impl<P: Payload, T: Peers> Shipment<'_, P, T> {
     /// Sends payloads that are in no log.
     async fn send_from_memory(&mut self, payloads: Vec<P>) {
         for index in self.send_window(payloads.clone()).await.accepted {
-            payloads[index].acknowledge();
+            payloads[index].receipts().acknowledge();
             self.rows_from_memory += payloads[index].rows() as u64;
         }
     }

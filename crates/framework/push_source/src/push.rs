@@ -4,7 +4,6 @@
 //! arguments while requests are in progress, checks downstream capacity, reports health and handles shutdown.
 
 use std::convert::Infallible;
-use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,21 +11,23 @@ use std::time::Duration;
 use arc_swap::{ArcSwap, Guard};
 use component::{
     BuildError, ClassifiedError, Component, Context, Event, Fanout, NoExports, Receiver, RunError, Setup,
-    Supervisor, UnstableFeature, detect_rejection,
+    Supervisor, UnstableFeature,
 };
 use futures_util::future::BoxFuture;
 use http::Request;
 use http::request::Parts;
+use model::Receipt;
 use model::flow::{Capacity, Downstream as _, Signal};
 use net::server::{BufferedBody, Handler, HttpServerConfig, MemoryBudget, Reply, RequestBody, ServerMetrics};
 use parking_lot::Mutex;
 use syntax::{Block, Stability};
 use tokio::sync::Semaphore;
 
+use super::acknowledgment::AckPolicy;
 use super::datagrams::Sockets;
 use super::listeners::Listeners;
-use super::pending::PendingPushes;
 use super::rejection::Rejection;
+use super::retries::{PendingRequest, RequestKey, Retries};
 
 /// How often the component reports its health.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -62,6 +63,8 @@ pub trait Push: Sized + Send + Sync + 'static {
     const METRICS_PREFIX: &'static str;
     /// Whether a request requires capacity in every receiver instead of in at least one.
     const REQUIRES_CAPACITY_IN_ALL: bool = false;
+    /// See [`AckPolicy::reports_rejections`].
+    const REPORTS_REJECTIONS: bool = false;
     /// How often [`Push::tick`] is called.
     const TICK_INTERVAL: Duration = Duration::from_secs(60);
     /// The component's arguments.
@@ -146,8 +149,8 @@ pub struct PushState<P: Push> {
     /// The reason why the last request was rejected, if none has been accepted since.
     backpressure: Mutex<Option<Capacity>>,
     supervisor: Supervisor,
-    /// Set only in a cluster.
-    pending_pushes: Option<Arc<PendingPushes>>,
+    /// The requests that ended without a result.
+    pub retries: Retries,
 }
 
 impl<P: Push> PushState<P> {
@@ -179,22 +182,25 @@ impl<P: Push> PushState<P> {
         if capacity == Capacity::Available { Ok(()) } else { Err(Rejection::Downstream(capacity)) }
     }
 
-    /// Runs `forward`, which passes data on. [`PushState::process`] and the server apply the same check, so
-    /// this is only needed before a step that requires the data to be accepted.
+    /// Checks the capacity, and calls `forward` with the downstream receivers and the receipt for the data of a
+    /// request. The sender gets a success only after [`PendingRequest::wait`].
     ///
     /// # Errors
-    /// A receiver failed or closed after the check for capacity, so that the sender has to retry.
-    pub fn forward<T>(&self, forward: impl FnOnce() -> T) -> Result<T, Rejection> {
-        let (result, is_rejected) = detect_rejection(forward);
-        if is_rejected { Err(Rejection::Downstream(Capacity::Blocked)) } else { Ok(result) }
-    }
+    /// Fails if there is no capacity.
+    pub fn forward(
+        &self,
+        kind: <P::Signal as Signal>::Kind,
+        key: RequestKey,
+        forward: impl FnOnce(&Fanout<P::Signal>, &Receipt),
+    ) -> Result<PendingRequest, Rejection> {
+        // In this order, a queue that becomes full in between is not taken for one of several.
+        let next = self.downstream();
+        let is_any_full = !next.all_have_capacity(kind);
+        self.check_capacity(kind)?;
 
-    /// Waits until the samples of a request have reached the nodes that own them, so that the sender's next
-    /// request cannot overtake them.
-    pub async fn wait_for_owners(&self) {
-        if let Some(pending_pushes) = &self.pending_pushes {
-            pending_pushes.wait().await;
-        }
+        let has_full_queue = is_any_full && !next.all_have_capacity(kind);
+        let policy = AckPolicy { has_full_queue, reports_rejections: P::REPORTS_REJECTIONS };
+        Ok(self.retries.forward(key, policy, |receipt| forward(&next, receipt)))
     }
 
     /// Reads a body of at most `limit` bytes, within the memory budget that all requests share.
@@ -223,7 +229,7 @@ impl<P: Push> PushState<P> {
     /// to be processed after decompression.
     ///
     /// # Errors
-    /// Returns the error of `process`, or a downstream error if it panics or a receiver rejects the data.
+    /// Returns the error of `process`, or a downstream error if it panics.
     pub async fn process<T: Send + 'static>(
         self: &Arc<Self>,
         body: BufferedBody,
@@ -231,7 +237,7 @@ impl<P: Push> PushState<P> {
         process: impl FnOnce(&Self, &BufferedBody) -> Result<T, Rejection> + Send + 'static,
     ) -> Result<T, Rejection> {
         let process = move |state: &Self| {
-            let processed = state.supervisor.catch(|| state.forward(|| process(state, &body))?);
+            let processed = state.supervisor.catch(|| process(state, &body));
             processed.unwrap_or(Err(Rejection::Downstream(Capacity::Blocked)))
         };
         if size < LARGE_BODY_BYTES {
@@ -255,21 +261,8 @@ impl<P: Push> Handler for PushState<P> {
             if self.supervisor.has_failed() {
                 return unavailable();
             }
-            let mut is_rejected = false;
-            let handling = async {
-                let mut handling = P::handle(self.clone(), request);
-                poll_fn(|context| {
-                    let (poll, is_rejected_now) = detect_rejection(|| handling.as_mut().poll(context));
-                    is_rejected |= is_rejected_now;
-                    poll
-                })
-                .await
-            };
-            let reply = self.supervisor.catch_async(handling).await;
-            match reply {
-                Some(reply) if !is_rejected => reply,
-                _ => unavailable(),
-            }
+            let handling = async { P::handle(self.clone(), request).await };
+            self.supervisor.catch_async(handling).await.unwrap_or_else(unavailable)
         })
     }
 }
@@ -302,7 +295,7 @@ impl<P: Push> Component for PushComponent<P> {
             large_body_permits: Semaphore::new(MAX_CONCURRENT_LARGE_BODIES),
             backpressure: Mutex::default(),
             supervisor: setup.supervisor().clone(),
-            pending_pushes: setup.services().get(),
+            retries: Retries::default(),
         });
         let metrics =
             ServerMetrics::register(P::METRICS_PREFIX, setup.registry()).map_err(BuildError::new)?;

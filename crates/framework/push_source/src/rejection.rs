@@ -5,6 +5,8 @@ use http::{HeaderValue, Response, StatusCode};
 use model::flow::Capacity;
 use net::server::{ReadError, Reply};
 
+use crate::acknowledgment::Unstored;
+
 /// The `Retry-After` value under backpressure. Prometheus accepts only whole seconds.
 const RETRY_AFTER_SECONDS: HeaderValue = HeaderValue::from_static("1");
 
@@ -29,6 +31,9 @@ pub enum Rejection {
     /// There is no downstream capacity for the data.
     #[error("a downstream receiver rejected the data: {0}; retry the request")]
     Downstream(Capacity),
+    /// The data was forwarded, but is not on disk or delivered.
+    #[error(transparent)]
+    Unstored(#[from] Unstored),
 }
 
 impl Rejection {
@@ -44,7 +49,7 @@ impl Rejection {
             Self::BodyRead(ReadError::Memory(_) | ReadError::MemoryPressure) => "memory",
             Self::BodyRead(ReadError::Timeout) => "late",
             Self::BodyRead(_) => "broken",
-            Self::Downstream(_) => "downstream",
+            Self::Downstream(_) | Self::Unstored(_) => "downstream",
         }
     }
 
@@ -67,6 +72,7 @@ impl Rejection {
             self,
             Self::BodyRead(ReadError::Busy | ReadError::Memory(_) | ReadError::MemoryPressure)
                 | Self::Downstream(_)
+                | Self::Unstored(_)
         )
     }
 

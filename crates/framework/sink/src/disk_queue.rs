@@ -2,18 +2,20 @@
 
 use std::path::Path;
 
+use delivery::SyncPolicy;
 use delivery::{DiskConfig, MIN_DISK_BYTES};
 use syntax::Block;
 
 /// Configures the on-disk part of an endpoint's queue.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct DiskQueue {
-    /// Maximum size on disk, in bytes. Beyond it, the oldest data is dropped and counted. 0 means 8 GiB. All
-    /// queues on a volume also share one budget: 80 % of the volume, or the sum of their `max_bytes` if that
-    /// is larger, and never more than the free space or 80 % of `--storage.limit`.
+    /// Maximum size on disk, in bytes. Near it, pushes are rejected, and scrapes replace the oldest scrapes. 0
+    /// means 8 GiB. All queues on a volume also share one budget: 80 % of the volume, or the sum of their
+    /// `max_bytes` if that is larger, and never more than the free space or 80 % of `--storage.limit`.
     pub max_bytes: u64,
-    /// Whether to sync written data to disk every second, so that it also survives a power failure.
-    pub fsync: bool,
+    /// Whether to sync written data to disk every second, so that it also survives a power failure. If unset,
+    /// the queue does so while it has a backlog.
+    pub fsync: Option<bool>,
 }
 
 impl DiskQueue {
@@ -21,7 +23,12 @@ impl DiskQueue {
     #[must_use]
     pub fn config(&self, dir: &Path) -> DiskConfig {
         let max_bytes = (self.max_bytes > 0).then_some(self.max_bytes);
-        DiskConfig { directory: dir.to_owned(), max_bytes, fsync: self.fsync }
+        let fsync = match self.fsync {
+            None => SyncPolicy::Backlog,
+            Some(true) => SyncPolicy::Always,
+            Some(false) => SyncPolicy::Never,
+        };
+        DiskConfig { directory: dir.to_owned(), max_bytes, fsync }
     }
 
     /// Validates the arguments without accessing the disk.

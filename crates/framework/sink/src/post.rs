@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use component::{BuildError, ClassifiedError, ErrorKind, Setup};
+use component::{BuildError, ClassifiedError, Setup};
+use delivery::Meaning;
 use delivery::{Outcome, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::BodyExt as _;
@@ -62,28 +63,16 @@ pub struct HttpResponse {
 }
 
 impl HttpResponse {
-    /// Classifies the response by the rules that all protocols share. `describe` is called unless the
-    /// request succeeded.
+    /// Classifies the response by the rules that all protocols share, with `text` as the receiver's message.
     #[must_use]
-    pub fn classify(&self, describe: impl FnOnce() -> String) -> Response {
+    pub fn classify_text(&self, text: &str) -> Response {
         // The bytes of a message can resemble any text, such as the start of a web page.
         let is_binary_success = (200..300).contains(&self.status) && self.is_protobuf();
-        let outcome = if is_binary_success {
-            Outcome::Accepted
-        } else {
-            delivery::classify(self.status, &self.excerpt)
-        };
+        let mut response = Response::parse(self.status, if is_binary_success { "" } else { text });
 
-        let message = if outcome == Outcome::Accepted { String::new() } else { describe() };
         let retry_after = self.headers.get(header::RETRY_AFTER).and_then(|value| value.to_str().ok());
-        let retry_after = retry_after.and_then(|value| delivery::retry_after(value, wall_clock::now()));
-        Response {
-            outcome,
-            status: self.status,
-            retry_after,
-            message,
-            error_kind: ErrorKind::of_status(self.status),
-        }
+        response.retry_after = retry_after.and_then(|value| delivery::retry_after(value, wall_clock::now()));
+        response
     }
 
     fn is_protobuf(&self) -> bool {
@@ -92,29 +81,27 @@ impl HttpResponse {
         content_type.is_some_and(|content_type| content_type.contains("protobuf"))
     }
 
-    /// Describes the response, with a remedy if one is known. `rows` names the data, such as `lines`, and
+    /// Classifies the response, and adds a remedy if one is known. `rows` names the data, such as `lines`, and
     /// `url` describes the expected value of the `url` argument.
     #[must_use]
-    pub fn describe(&self, rows: &str, url: &str) -> String {
-        let text = self.excerpt.trim();
-        let text = if delivery::is_web_page(text) { "a web page" } else { text };
-        let status = if delivery::is_wrong_url(self.status, text) { 404 } else { self.status };
+    pub fn classify(&self, rows: &str, url: &str) -> Response {
+        let mut response = self.classify_text(&self.excerpt);
+
+        let status = if response.meaning == Meaning::WrongUrl { 404 } else { self.status };
         let advice = match status {
-            300..=399 => {
-                format!(
-                    " (the redirect cannot be followed with a body of {rows}: set `url` to the redirect \
-                     target)"
-                )
+            300..=399 => Some(format!(
+                "the redirect cannot be followed with a body of {rows}: set `url` to the redirect target"
+            )),
+            401 | 403 => Some(format!("the {rows} are kept: check the endpoint's credentials")),
+            404 | 405 | 410 => Some(format!("the {rows} are kept: check `url`, {url}")),
+            500..=599 if response.outcome == Outcome::Failed => {
+                Some(format!("the {rows} are kept and will be retried"))
             }
-            401 | 403 => format!(" (the {rows} are kept: check the endpoint's credentials)"),
-            404 | 405 | 410 => format!(" (the {rows} are kept: check `url`, {url})"),
-            500..=599 if delivery::classify(self.status, &self.excerpt) == Outcome::Failed => {
-                format!(" (the {rows} are kept and will be retried)")
-            }
-            _ => String::new(),
+            _ => None,
         };
-        let colon = if text.is_empty() { "" } else { ": " };
-        format!("status {}{colon}{text}{advice}", self.status)
+
+        response.remark = advice.map(Into::into);
+        response
     }
 }
 
@@ -350,9 +337,13 @@ mod tests {
         let response =
             |text: &str| HttpResponse { status: 400, excerpt: text.into(), ..HttpResponse::default() };
         let path = response("unsupported path requested: \"/push\"");
-        assert!(path.describe("lines", "").contains("are kept: check `url`"));
+        assert!(path.classify("lines", "").error().message.contains("are kept: check `url`"));
         assert!(
-            !response("stream '{a=\"missing route for\"}' is too old").describe("lines", "").contains("url")
+            !response("stream '{a=\"missing route for\"}' is too old")
+                .classify("lines", "")
+                .error()
+                .message
+                .contains("url")
         );
     }
 

@@ -1,7 +1,9 @@
 //! Reports what a node that leaves its cluster has neither sent nor transferred.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use delivery::DeadLetters;
 use delivery::DrainResult;
 
 const CONSEQUENCE: &str = "what is on disk is lost unless the node starts again with the same storage path";
@@ -21,6 +23,7 @@ pub(crate) struct Remainder {
     pub dir: PathBuf,
     pub unit: &'static str,
     pub amount: Amount,
+    pub dead_letters: Arc<DeadLetters>,
 }
 
 impl Remainder {
@@ -33,6 +36,18 @@ impl Remainder {
 impl Drop for Remainder {
     fn drop(&mut self) {
         let unit = self.unit;
+
+        let dead_letters = self.dead_letters.items();
+        if dead_letters > 0 {
+            tracing::error!(
+                remote_name = self.name,
+                url = %self.url,
+                dead_letters,
+                unit,
+                dir = %self.dir.display(),
+                "stopped before all dead letters were transferred to other nodes; {CONSEQUENCE}"
+            );
+        }
 
         match self.amount {
             Amount::AtMost(0) | Amount::Final(DrainResult { lost: 0, on_disk: 0 }) => {}

@@ -2,10 +2,17 @@
 //! closed and the new one is not open yet.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl, Visitor};
+use model::{Receipt, Rejection};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
+use tokio::time::Instant;
+
+/// An endpoint that has not started in this time counts as full, so that senders stop waiting for it. The
+/// longest regular wait is for the transfer of an impaired endpoint's backlog.
+const START_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// A buffer that replaces an endpoint until it has started.
 pub(crate) struct ReplacementBuffer<S: Owned> {
@@ -14,6 +21,7 @@ pub(crate) struct ReplacementBuffer<S: Owned> {
     max_rows: usize,
     /// Counts the data that is dropped because the buffer is full.
     dropped: IntCounter,
+    created_at: Instant,
 }
 
 enum State<S: Owned> {
@@ -22,19 +30,23 @@ enum State<S: Owned> {
 }
 
 enum Buffered<S: Owned> {
-    Data(S::OwnedData),
+    /// With the receipt in whose scope it arrived.
+    Data(S::OwnedData, Receipt),
     Pause(u64),
     Resume(u64),
 }
 
 impl<S: Owned> Buffered<S> {
-    fn data(self) -> Option<S::OwnedData> {
-        if let Self::Data(data) = self { Some(data) } else { None }
+    fn data(self) -> Option<(S::OwnedData, Receipt)> {
+        if let Self::Data(data, receipt) = self { Some((data, receipt)) } else { None }
     }
 
     fn replay(self, successor: &Arc<dyn Consume<S>>) {
         match self {
-            Self::Data(data) => successor.consume(data),
+            Self::Data(data, receipt) => {
+                receipt.scope(|| successor.consume(data));
+                receipt.acknowledge();
+            }
             Self::Pause(source) => for_each_queue(successor, |queue| queue.pause(source)),
             Self::Resume(source) => for_each_queue(successor, |queue| queue.resume(source)),
         }
@@ -47,6 +59,7 @@ impl<S: Owned> ReplacementBuffer<S> {
             state: Mutex::new(State::Buffering { buffered: Vec::new(), rows: 0 }),
             max_rows,
             dropped,
+            created_at: Instant::now(),
         })
     }
 
@@ -62,19 +75,26 @@ impl<S: Owned> ReplacementBuffer<S> {
 
     /// Drops the data of an endpoint that was removed before it started, so that no source sends it again.
     pub(crate) fn abandon(&self) {
-        self.drop_data(S::acknowledge);
+        self.drop_data(|data, receipt| {
+            S::acknowledge(data);
+            receipt.acknowledge();
+        });
     }
 
-    fn drop_data(&self, dispose: fn(S::OwnedData)) {
+    fn is_overdue(&self) -> bool {
+        self.created_at.elapsed() >= START_TIMEOUT
+    }
+
+    fn drop_data(&self, dispose: fn(S::OwnedData, Receipt)) {
         let State::Buffering { buffered, rows } = &mut *self.state.lock() else { return };
         let lost = std::mem::take(rows);
         if lost > 0 {
             tracing::warn!(lost, unit = S::ITEMS, "dropped buffered data of an endpoint that never started");
         }
 
-        for data in buffered.drain(..).filter_map(Buffered::data) {
+        for (data, receipt) in buffered.drain(..).filter_map(Buffered::data) {
             self.dropped.inc();
-            dispose(data);
+            dispose(data, receipt);
         }
     }
 
@@ -96,25 +116,29 @@ fn for_each_queue<S: Owned>(successor: &Arc<dyn Consume<S>>, mut action: impl Fn
 /// send it again after a restart.
 impl<S: Owned> Drop for ReplacementBuffer<S> {
     fn drop(&mut self) {
-        self.drop_data(S::discard_as_lost);
+        self.drop_data(|data, _| S::discard_as_lost(data));
     }
 }
 
 impl<S: Owned> Consume<S> for ReplacementBuffer<S> {
     fn consume(&self, data: S::OwnedData) {
         let count = S::count(&data);
+        let receipt = Receipt::current();
+        let is_futile = receipt.is_awaited() && self.is_overdue();
         match &mut *self.state.lock() {
             // As with a full queue, the source must not send the data to its other receivers again.
-            State::Buffering { rows, .. } if *rows + count > self.max_rows => {
+            State::Buffering { rows, .. } if is_futile || *rows + count > self.max_rows => {
                 self.dropped.inc();
+                receipt.reject(&Rejection::overflow("the endpoint has not started"));
                 S::acknowledge(data);
             }
             State::Buffering { buffered, rows } => {
                 *rows += count;
-                buffered.push(Buffered::Data(data));
+                buffered.push(Buffered::Data(data, receipt.clone()));
             }
             State::Forwarding(successor) => successor.consume(data),
         }
+        receipt.acknowledge();
     }
 
     fn walk(&self, kind: S::Kind, visitor: &mut dyn Visitor) {
@@ -133,14 +157,9 @@ impl<S: Owned> Consume<S> for ReplacementBuffer<S> {
 impl<S: Owned> QueueControl for ReplacementBuffer<S> {
     fn capacity(&self) -> Capacity {
         match &*self.state.lock() {
-            State::Buffering { rows, .. } if *rows > self.max_rows / 2 => Capacity::Full,
+            State::Buffering { rows, .. } if *rows > self.max_rows / 2 || self.is_overdue() => Capacity::Full,
             _ => Capacity::Available,
         }
-    }
-
-    /// The successor may require senders to wait. Otherwise it acknowledges their receipts when it starts.
-    fn is_durable(&self) -> bool {
-        true
     }
 
     fn pause(&self, source: u64) {
@@ -224,14 +243,6 @@ mod tests {
         drop(buffer);
         assert_eq!(*results.lock(), [true, true, false]);
         assert_eq!(dropped.get(), 3);
-    }
-
-    #[test]
-    fn senders_wait_while_endpoint_is_replaced() {
-        let buffer = ReplacementBuffer::<Samples>::new(10, IntCounter::new("dropped", "Dropped.").unwrap());
-        assert!(model::flow::Downstream::is_durable(&*buffer, ()));
-        buffer.forward_to(Arc::new(MockQueue::default()));
-        assert!(!model::flow::Downstream::is_durable(&*buffer, ()));
     }
 
     #[test]

@@ -38,6 +38,7 @@ impl<W: Writer> RunningEndpoint<W> {
             url: self.endpoint.url().to_string(),
             dir: self.dir,
             unit: W::Payload::ROW_NAME,
+            dead_letters: self.delivery.dead_letters(),
             amount: Amount::AtMost(status.disk_samples + status.pending_samples as u64),
         };
 

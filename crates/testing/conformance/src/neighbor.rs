@@ -38,7 +38,7 @@ impl NeighborControl {
     pub fn recover(&self) {
         let outage = self.0.lock().take();
 
-        let rejection = Rejection { status: 503, message: "the neighbor has failed".into() };
+        let rejection = Rejection::new(503, "the neighbor has failed");
         for receipt in outage.into_iter().flat_map(|outage| outage.receipts) {
             receipt.reject(&rejection);
             receipt.acknowledge();

@@ -1,5 +1,6 @@
 //! The queries and commands for everything behind a consumer, each as one [`Visitor`].
 
+use super::BatchSettings;
 use super::{
     BatchLimitGuard, Buffer, Capacity, Consume, Exporter, Gate, MetadataPolicy, QueueControl, Signal, Visitor,
 };
@@ -24,20 +25,6 @@ pub trait Downstream<S: Signal>: Consume<S> {
         all_available
     }
 
-    /// Whether any queue is durable.
-    fn is_durable(&self, kind: S::Kind) -> bool {
-        let mut durable = false;
-        self.for_each_queue(kind, |queue| durable |= queue.is_durable());
-        durable
-    }
-
-    /// Whether a sender must wait for its receipt, because of a durable queue or a [route](Visitor::route).
-    fn needs_receipt(&self, kind: S::Kind) -> bool {
-        let mut visitor = NeedsReceipt(false);
-        self.walk(kind, &mut visitor);
-        visitor.0
-    }
-
     /// Flushes all buffers and queues, in the order in which data passes them.
     fn flush_all(&self, kind: S::Kind) {
         self.walk(kind, &mut FlushAll);
@@ -59,8 +46,8 @@ pub trait Downstream<S: Signal>: Consume<S> {
 
     /// Calls [`Exporter::limit_batches`] for every exporter.
     #[must_use]
-    fn limit_batches(&self, kind: S::Kind, max_items: usize) -> Vec<BatchLimitGuard> {
-        let mut visitor = LimitBatches { max_items, guards: Vec::new() };
+    fn limit_batches(&self, kind: S::Kind, settings: BatchSettings) -> Vec<BatchLimitGuard> {
+        let mut visitor = LimitBatches { settings, guards: Vec::new() };
         self.walk(kind, &mut visitor);
         visitor.guards
     }
@@ -88,18 +75,6 @@ pub trait Downstream<S: Signal>: Consume<S> {
 
 impl<S: Signal, C: Consume<S> + ?Sized> Downstream<S> for C {}
 
-struct NeedsReceipt(bool);
-
-impl Visitor for NeedsReceipt {
-    fn queue(&mut self, queue: &dyn QueueControl) {
-        self.0 |= queue.is_durable();
-    }
-
-    fn route(&mut self) {
-        self.0 = true;
-    }
-}
-
 struct FlushAll;
 
 impl Visitor for FlushAll {
@@ -125,13 +100,13 @@ impl Visitor for CountRejected {
 }
 
 struct LimitBatches {
-    max_items: usize,
+    settings: BatchSettings,
     guards: Vec<BatchLimitGuard>,
 }
 
 impl Visitor for LimitBatches {
     fn exporter(&mut self, exporter: &dyn Exporter) {
-        self.guards.push(exporter.limit_batches(self.max_items));
+        self.guards.push(exporter.limit_batches(self.settings));
     }
 }
 
@@ -183,15 +158,11 @@ mod tests {
     use crate::Batch;
     use crate::flow::Samples;
 
-    struct Queue(Capacity, bool);
+    struct Queue(Capacity);
 
     impl QueueControl for Queue {
         fn capacity(&self) -> Capacity {
             self.0
-        }
-
-        fn is_durable(&self) -> bool {
-            self.1
         }
     }
 
@@ -216,7 +187,7 @@ mod tests {
     }
 
     fn pipeline(capacities: &[Capacity]) -> Pipeline {
-        let queues = capacities.iter().map(|capacity| Queue(*capacity, false)).collect();
+        let queues = capacities.iter().map(|capacity| Queue(*capacity)).collect();
         Pipeline { queues, ..Pipeline::default() }
     }
 
@@ -249,12 +220,5 @@ mod tests {
         assert_eq!(pipeline.flushes.load(Relaxed), 0);
         pipeline.flush_all(());
         assert_eq!(pipeline.flushes.load(Relaxed), 1);
-    }
-
-    #[test]
-    fn durability_needs_one_queue() {
-        let queues = vec![Queue(Capacity::Available, true), Queue(Capacity::Available, false)];
-        assert!(Pipeline { queues, ..Pipeline::default() }.is_durable(()));
-        assert!(!Pipeline::default().is_durable(()));
     }
 }

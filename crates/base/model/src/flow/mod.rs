@@ -12,7 +12,8 @@ mod visitor;
 pub use self::capacity::Capacity;
 pub use self::downstream::Downstream;
 pub use self::visitor::{
-    BatchLimitGuard, Buffer, Exporter, Gate, MetadataPolicy, QueueControl, TenantKey, Visitor,
+    BatchLimitGuard, BatchSettings, BatchTarget, Buffer, Exporter, Gate, MetadataPolicy, QueueControl,
+    TenantKey, Visitor,
 };
 use crate::{Batch, Content, ItemRef};
 

@@ -1,6 +1,7 @@
 //! What a walk along a pipeline finds, and the visitor that receives it.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use super::Capacity;
 use crate::source_state::SourceState;
@@ -13,10 +14,6 @@ pub trait Visitor {
 
     /// Visits a buffer, before the elements behind it, because flushing it fills them.
     fn buffer(&mut self, _buffer: &dyn Buffer) {}
-
-    /// Visits a component that forwards its input to other nodes. It holds a receipt until the owner has
-    /// accepted the data, which keeps the requests of a sender in order.
-    fn route(&mut self) {}
 
     /// Visits a gate.
     fn gate(&mut self, _gate: &dyn Gate) {}
@@ -41,11 +38,6 @@ pub trait Visitor {
 pub trait QueueControl {
     /// Returns whether the queue has capacity.
     fn capacity(&self) -> Capacity;
-
-    /// Returns whether the queue acknowledges a receipt only once the data is delivered or on disk.
-    fn is_durable(&self) -> bool {
-        false
-    }
 
     /// Sends the queued data without waiting for more.
     fn flush(&self) {}
@@ -88,8 +80,26 @@ impl Gate for Capacity {
 
 /// An exporter that joins queued batches into requests.
 pub trait Exporter {
-    /// Limits the requests for the kind of data that the walk follows to `max_items`.
-    fn limit_batches(&self, max_items: usize) -> BatchLimitGuard;
+    /// Applies the settings of a batch processor to the requests for the kind of data that the walk follows.
+    fn limit_batches(&self, settings: BatchSettings) -> BatchLimitGuard;
+}
+
+/// The settings of a batch processor that the exporters behind it apply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BatchSettings {
+    /// The most items in a request.
+    pub max_items: usize,
+    /// For data whose sender waits. It passes the processor at once, and is batched after its write to disk.
+    pub target: BatchTarget,
+}
+
+/// When a batch is complete. The default completes it at once.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct BatchTarget {
+    /// The items that fill it.
+    pub items: usize,
+    /// How long its first item waits for them.
+    pub timeout: Duration,
 }
 
 /// Keeps a limit of [`Exporter::limit_batches`] in force. Dropping the guard withdraws the limit, except that

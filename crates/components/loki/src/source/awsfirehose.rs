@@ -3,7 +3,6 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -13,10 +12,11 @@ use component::{BuildError, RelabelRules, Setup};
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use model::logs::{Logs, TENANT};
-use model::{Labels, LabelsBuilder, Receipt};
+use model::{Labels, LabelsBuilder};
 use net::server::{HttpServerConfig, ReadError, Reply, RequestBody, ServerConfig};
 use net::{BodyEncoding, Encoding};
 use prometheus::{Histogram, IntCounter, IntCounterVec};
+use push_source::{ACK_TIMEOUT, RequestKey};
 use push_source::{JsonItem, Push, PushState, Rejection, WorkingMemory, text_response};
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
@@ -228,20 +228,14 @@ async fn ingest(state: &Arc<PushState<Firehose>>, request: Request<RequestBody>)
     let result = state.process(body, usize::MAX, move |state, body| {
         let mut working = WorkingMemory::new(body.len());
         let batch = state.push.decode(&parts.headers, body, &mut working)?;
-        state.check_capacity(())?;
-        let is_lost = Arc::new(AtomicBool::new(false));
-        let lost_flag = is_lost.clone();
-        let receipt = Receipt::new(move |is_acked| lost_flag.store(!is_acked, Ordering::Release));
-        batch.send(&state.downstream(), &[], &receipt);
-        receipt.acknowledge();
-        // A receiver can close after the capacity check. If another one is still open, it has the lines.
-        if is_lost.load(Ordering::Acquire) {
-            state.check_capacity(())?;
-        }
-        state.push.written.inc_by(batch.lines.len() as u64);
-        Ok(())
+        let key = RequestKey::of_request(&parts, body);
+        Ok((state.forward((), key, |next, receipt| batch.send(next, &[], receipt))?, batch.lines.len()))
     });
-    result.await
+
+    let (request, lines) = result.await?;
+    request.wait(ACK_TIMEOUT).await?;
+    state.push.written.inc_by(lines as u64);
+    Ok(())
 }
 
 impl Firehose {

@@ -11,9 +11,10 @@ use http::request::Parts;
 use http::{Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs, TENANT};
-use model::{Labels, LabelsBuilder, Receipt};
+use model::{Labels, LabelsBuilder};
 use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody, ServerConfig};
 use prometheus::{IntCounter, IntCounterVec};
+use push_source::{ACK_TIMEOUT, PendingRequest, RequestKey};
 use push_source::{Push, PushState, Rejection, WorkingMemory};
 use stages::Warning;
 use syntax::Block;
@@ -149,14 +150,36 @@ async fn ingest(state: &Arc<PushState<Heroku>>, request: Request<RequestBody>) -
     state.check_capacity(())?; // before buffering the body
     let (parts, body) = state.read(request, MAX_BODY_BYTES).await?;
     let size = body.len();
-    state.process(body, size, move |state, body| forward(state, &parts, body)).await?;
+    let forwarded = state.process(body, size, move |state, body| forward(state, &parts, body)).await?;
+    let Forwarded { request, lines, invalid_headers, wrong_lengths } = forwarded;
+    request.wait(ACK_TIMEOUT).await?;
+
+    state.push.entries.inc_by(lines as u64);
+    state.push.skipped.with_label_values(&["header"]).inc_by(invalid_headers);
+    state.push.skipped.with_label_values(&["length"]).inc_by(wrong_lengths);
+    if invalid_headers + wrong_lengths > 0 {
+        let error = format!(
+            "skipped {invalid_headers} messages without the header <PRI>1 TIME HOST APP PROC ID, and \
+             {wrong_lengths} that do not match their length prefix"
+        );
+        state.push.errors.add_with_detail(&error);
+        return Err(Rejection::Malformed(error));
+    }
     let mut reply = Response::new(ReplyBody::default());
     *reply.status_mut() = StatusCode::NO_CONTENT;
     Ok(reply)
 }
 
-/// Forwards the valid lines of a request, and then fails if it had others.
-fn forward(state: &PushState<Heroku>, request: &Parts, body: &[u8]) -> Result<(), Rejection> {
+/// A request whose valid lines have been forwarded, and the numbers of the others.
+struct Forwarded {
+    request: PendingRequest,
+    lines: usize,
+    invalid_headers: u64,
+    wrong_lengths: u64,
+}
+
+/// Forwards the valid lines of a request.
+fn forward(state: &PushState<Heroku>, request: &Parts, body: &[u8]) -> Result<Forwarded, Rejection> {
     let mut memory = WorkingMemory::new(body.len());
     memory.reserve(body.len() * 6)?; // The parsed form of a short message is several times its size.
     let Drain { messages, invalid_headers, wrong_lengths } = syslog::logplex::parse(body);
@@ -182,25 +205,12 @@ fn forward(state: &PushState<Heroku>, request: &Parts, body: &[u8]) -> Result<()
         let time = if arguments.use_incoming_timestamp { message.time } else { now };
         entries.push(Entry { time, line: &message.text, stream, metadata: 0 });
     }
-    state.check_capacity(())?;
-    if !entries.is_empty() {
-        let receipt = Receipt::default();
-        let lines = Lines { entries: &entries, streams: &streams, metadata: &[], receipt: &receipt };
-        state.forward(|| state.downstream().consume(lines))?;
-        state.push.entries.inc_by(entries.len() as u64);
-    }
-
-    state.push.skipped.with_label_values(&["header"]).inc_by(invalid_headers);
-    state.push.skipped.with_label_values(&["length"]).inc_by(wrong_lengths);
-    if invalid_headers + wrong_lengths > 0 {
-        let error = format!(
-            "skipped {invalid_headers} messages without the header <PRI>1 TIME HOST APP PROC ID, and \
-             {wrong_lengths} that do not match their length prefix"
-        );
-        state.push.errors.add_with_detail(&error);
-        return Err(Rejection::Malformed(error));
-    }
-    Ok(())
+    let request = state.forward((), RequestKey::of_request(request, body), |next, receipt| {
+        if !entries.is_empty() {
+            next.consume(Lines { entries: &entries, streams: &streams, metadata: &[], receipt });
+        }
+    })?;
+    Ok(Forwarded { request, lines: entries.len(), invalid_headers, wrong_lengths })
 }
 
 /// Returns the labels for the query parameters and the tenant of a request.

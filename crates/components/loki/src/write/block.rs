@@ -6,8 +6,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use delivery::Payload;
 use model::Receipt;
+use model::SharedReceipts;
 use model::flow::{Owned, Signal};
-use parking_lot::Mutex;
 
 use super::codec::BlockCodec;
 
@@ -75,26 +75,24 @@ impl Owned for Blocks {
 #[derive(Clone)]
 pub struct Block {
     pub(crate) content: Arc<BlockContent>,
-    /// Shared between clones, so that they are acknowledged once.
-    receipts: Arc<Mutex<Vec<Receipt>>>,
+    receipts: SharedReceipts,
     is_replayable: bool,
 }
 
 impl From<SealedBlock> for Block {
     fn from(SealedBlock { content, receipts, is_replayable }: SealedBlock) -> Self {
-        Self { content, receipts: Arc::new(Mutex::new(receipts)), is_replayable }
+        Self { content, receipts: SharedReceipts::new(receipts), is_replayable }
     }
 }
 
 impl From<BlockContent> for Block {
     fn from(content: BlockContent) -> Self {
-        Self { content: Arc::new(content), receipts: Arc::default(), is_replayable: false }
+        Self { content: Arc::new(content), receipts: SharedReceipts::NONE, is_replayable: false }
     }
 }
 
 impl Payload for Block {
     const ROW_NAME: &'static str = "log entries";
-    const NEEDS_ACK: bool = true;
     const ROW_WEIGHT: usize = 200;
     type Counts = usize;
     type Codec = BlockCodec;
@@ -135,7 +133,7 @@ impl Payload for Block {
         self.is_replayable
     }
 
-    fn acknowledge(&self) {
-        std::mem::take(&mut *self.receipts.lock()).into_iter().for_each(Receipt::acknowledge);
+    fn receipts(&self) -> &SharedReceipts {
+        &self.receipts
     }
 }

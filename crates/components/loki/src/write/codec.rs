@@ -92,7 +92,7 @@ mod tests {
             uncompressed_len: 100,
             compressed: Bytes::from_static(b"packed"),
         };
-        let mut log = delivery::Log::<Block>::open(dir.path(), 1 << 20, false).unwrap();
+        let mut log = delivery::Log::<Block>::open(dir.path(), 1 << 20).unwrap();
         let blocks = [1, 2].map(|shard| Block::from(content(shard)));
         let first = log.append(&[(&blocks[0], false), (&blocks[1], false)], &mut delivery::Losses::default());
         assert_eq!(first.unwrap(), 0);

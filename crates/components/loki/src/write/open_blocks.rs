@@ -203,6 +203,13 @@ impl OpenBlocks {
                 self.append(stream, group, &lines);
             }
         }
+
+        // A sender waits for the write, and the queue joins the blocks into requests.
+        if lines.receipt.is_awaited() {
+            for stream in &streams {
+                self.seal(&mut self.shards[stream.shard].lock(), stream.shard, &stream.tenant);
+            }
+        }
     }
 }
 

@@ -215,7 +215,7 @@ impl Loki {
 
         let tenant = HeaderValue::try_from(tenant).unwrap_or(HeaderValue::from_static(""));
         match self.post(tenant, Bytes::from_static(EMPTY_REQUEST)).await {
-            Ok(response) => response.classify(|| response.describe("lines", "the URL of Loki's push API")),
+            Ok(response) => response.classify("lines", "the URL of Loki's push API"),
             Err(error) => Response::transport_error(error),
         }
     }
@@ -248,14 +248,15 @@ const fn drop_reason(response: &Response) -> &'static str {
 }
 
 fn classify(http_response: &HttpResponse, request: &Request) -> Response {
-    let mut response = http_response.classify(|| http_response.describe("lines", URL_HINT));
+    let mut response = http_response.classify("lines", URL_HINT);
     let text = || String::from_utf8_lossy(&http_response.body);
     let may_split = request.entries > 1 && request.uncompressed_len >= MIN_BURST;
     match response.outcome {
         Outcome::Partial(_) => {
+            let wording = delivery::wording(&text());
             let whole_stream =
-                (request.streams == 1 && rejection::is_stream_error(&text())).then_some(request.entries);
-            if let Some(lines) = whole_stream.or_else(|| rejection::rejected_lines(&text(), request.entries))
+                (request.streams == 1 && rejection::is_stream_error(&wording)).then_some(request.entries);
+            if let Some(lines) = whole_stream.or_else(|| rejection::rejected_lines(&wording, request.entries))
             {
                 response.outcome = Outcome::Partial(RejectedRows::Exactly(lines));
             }

@@ -423,7 +423,9 @@ impl<T: Routed> Driver<T> {
         let has_stayed = was_in_ring && link.is_in_ring();
 
         // The peer's data may pass through a node that has already confirmed.
-        if was_awaited && matches!(result, Ok(Progress::Unsettled) | Err(Failure::Leaving)) {
+        if was_awaited
+            && matches!(result, Ok(Progress::Unsettled | Progress::Unstored) | Err(Failure::Leaving))
+        {
             self.poll_peers(Instant::now() + POLL_INTERVAL);
         }
         if !has_stayed {
@@ -436,14 +438,16 @@ impl<T: Routed> Driver<T> {
         let Shared { metrics, outbox, component_id, .. } = &*self.shared;
 
         match result {
-            Ok(_) => {
+            Ok(progress) => {
                 let records = outbox.lock().take_message(peer);
                 for record in records {
                     match record {
                         Record::State(_) => metrics.moved.inc(),
                         Record::Input(part) => {
                             metrics.sent.inc_by(part.items as u64);
-                            part.receipt.acknowledge();
+                            if *progress != Progress::Unstored {
+                                part.receipt.acknowledge();
+                            }
                         }
                     }
                 }

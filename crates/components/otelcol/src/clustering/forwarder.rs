@@ -237,7 +237,7 @@ impl<T: Routed> Shared<T> {
         if T::IS_ORDERED {
             let mut hold = self.hold.lock();
             if hold.is_waiting() {
-                input = hold.keep_pushed(input, next.is_durable(T::OUTPUT));
+                input = hold.keep_pushed(input);
                 self.wake.notify_one();
             }
         }
@@ -283,7 +283,7 @@ impl<T: Routed> Forwarder<T> {
             cluster,
             component_id: setup.id().into(),
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
-            outbox: Mutex::new(Outbox::new(&limit)),
+            outbox: Mutex::new(Outbox::new(&limit, T::PASSES_INPUT_ON)),
             hold: Mutex::new(Hold::new(&limit)),
             ring_lock: RwLock::default(),
             mode: Mutex::default(),
@@ -323,10 +323,6 @@ impl<T: Routed> Forwarder<T> {
             return transform.apply(telemetry, next);
         }
 
-        if T::IS_ORDERED {
-            let is_durable = next.is_durable(T::OUTPUT);
-            shared.outbox.lock().set_durable(is_durable);
-        }
         let local = shared.dispatch(telemetry.into_parts().into_iter().map(Record::Input));
         shared.process(local, transform, next);
     }
@@ -393,6 +389,6 @@ impl<T: Routed> Forwarder<T> {
     /// Replaces the outbox with one that has this limit.
     #[cfg(test)]
     pub fn set_limit(&self, limit: &StateLimit) {
-        *self.shared.outbox.lock() = Outbox::new(limit);
+        *self.shared.outbox.lock() = Outbox::new(limit, T::PASSES_INPUT_ON);
     }
 }

@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use component::{StateCharge, StateLimit};
-use model::Receipt;
 use otlp::{Kind, Part, Telemetry};
 use tokio::time::Instant;
 
@@ -91,8 +90,9 @@ impl Hold {
         self.deferring_since.is_some()
     }
 
-    /// Keeps the pushed metrics, and returns the others. Their senders wait only for a durable queue.
-    pub fn keep_pushed(&mut self, metrics: Telemetry, is_durable: bool) -> Telemetry {
+    /// Keeps the pushed metrics, and returns the others. Their senders do not wait, because the end of the wait
+    /// depends on the link that their response would block.
+    pub fn keep_pushed(&mut self, metrics: Telemetry) -> Telemetry {
         let mut pulled = Telemetry::empty(Kind::Metrics);
 
         for mut part in metrics.into_parts() {
@@ -100,9 +100,7 @@ impl Hold {
                 pulled.push(part);
                 continue;
             }
-            if !is_durable && !part.receipt.is_replayable() {
-                Receipt::acknowledge(std::mem::take(&mut part.receipt));
-            }
+            part.receipt = part.receipt.unless_awaited();
 
             for resource in split_by_resource(Telemetry::from_part(Kind::Metrics, part)) {
                 let time = newest_time(&resource);

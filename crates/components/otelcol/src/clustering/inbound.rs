@@ -1,12 +1,14 @@
 //! Processes the requests of peers.
 
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Cluster, Rejection};
 use model::Receipt;
 use model::flow::Downstream as _;
 use otlp::Telemetry;
+use push_source::{AckPolicy, Acknowledgment};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -16,17 +18,21 @@ use super::forwarder::Instance;
 use super::header::{Envelope, Header};
 use super::links::Link;
 use super::message::{self, Forward, MessageError, MovedState as _, Record, Response};
-use super::outbox::ACK_TIMEOUT;
 
 /// The number of messages that may wait for the driver. Each peer sends one at a time.
 const MAX_INCOMING: usize = 256;
+
+/// How long a response waits for the write of its records. It is below the timeout of their senders.
+const STORE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Passes the result of a message's records to the task that responds.
+type Stored = oneshot::Sender<Acknowledgment>;
 
 /// A message of a peer that waits for its response. Dropping it rejects the peer as not clustered.
 pub(super) struct Incoming {
     body: Bytes,
     reply: oneshot::Sender<Response>,
-    /// The response waits until this is dropped.
-    stored: oneshot::Sender<()>,
+    stored: Stored,
 }
 
 /// Registers a handler that only passes messages on, because it runs on the thread that sends heartbeats.
@@ -45,9 +51,9 @@ pub(super) fn listen(cluster: &Cluster, call: &Forward) -> mpsc::Receiver<Incomi
             }
 
             let response = response.await.map_err(|_| Rejection::not_clustered())?;
-            // A backend that is down must not block the link, which also carries state.
-            drop(tokio::time::timeout(ACK_TIMEOUT, is_stored).await);
-            Ok(response)
+            let Ok(mut stored) = is_stored.await else { return Ok(response) };
+
+            Ok(if stored.wait(STORE_TIMEOUT).await.is_ok() { response } else { Response::Unstored })
         }
     });
     incoming
@@ -73,7 +79,7 @@ impl<T: Routed> Driver<T> {
     }
 
     /// Returns `None` if this node does not share the component with the sender.
-    fn handle(&mut self, header: &Header<'_>, block: &[u8], stored: oneshot::Sender<()>) -> Option<Response> {
+    fn handle(&mut self, header: &Header<'_>, block: &[u8], stored: Stored) -> Option<Response> {
         let is_admitted = self.mode.terms?.admits(header.terms());
 
         match *header {
@@ -88,12 +94,7 @@ impl<T: Routed> Driver<T> {
         }
     }
 
-    fn handle_version_1(
-        &mut self,
-        has_bypassed: bool,
-        block: &[u8],
-        stored: oneshot::Sender<()>,
-    ) -> Option<Response> {
+    fn handle_version_1(&mut self, has_bypassed: bool, block: &[u8], stored: Stored) -> Option<Response> {
         let records = match self.read(block) {
             Ok(records) => records,
             Err(response) => return Some(response),
@@ -113,7 +114,7 @@ impl<T: Routed> Driver<T> {
         &mut self,
         envelope: &Envelope<'_>,
         block: &[u8],
-        stored: oneshot::Sender<()>,
+        stored: Stored,
     ) -> Option<Response> {
         self.observe(envelope);
 
@@ -183,13 +184,17 @@ impl<T: Routed> Driver<T> {
     }
 
     /// Processes records. Returns `None` if the component has stopped.
-    fn accept(&self, mut records: Vec<Record<T::Moved>>, stored: oneshot::Sender<()>) -> Option<()> {
+    fn accept(&self, mut records: Vec<Record<T::Moved>>, stored: Stored) -> Option<()> {
         let shared = &*self.shared;
         shared.metrics.received.inc_by(records.iter().map(Record::input_items).sum::<usize>() as u64);
 
         shared.with_instance(|instance| {
-            if T::IS_ORDERED && instance.next.is_durable(T::OUTPUT) {
-                attach(Receipt::new(move |_| drop(stored)), &mut records);
+            if T::PASSES_INPUT_ON {
+                let has_full_queue = !instance.next.all_have_capacity(T::OUTPUT);
+                let (receipt, result) =
+                    Acknowledgment::new(AckPolicy { has_full_queue, reports_rejections: false });
+                attach(receipt, &mut records);
+                drop(stored.send(result));
             }
 
             if self.has_foreign_records(&records) {

@@ -30,6 +30,8 @@ pub(super) enum Progress {
     /// It has the same ring, and nothing that must precede this node's input.
     Settled,
     Unsettled,
+    /// It has the records, but only in memory.
+    Unstored,
 }
 
 /// Why a peer did not accept a request.
@@ -58,6 +60,7 @@ impl Failure {
         match response {
             Response::Accepted => Ok(Progress::Settled),
             Response::Unsettled => Ok(Progress::Unsettled),
+            Response::Unstored => Ok(Progress::Unstored),
             Response::Leaving => Err(Self::Leaving),
             Response::Full => Err(Self::Full),
             Response::Malformed => Err(Self::Unreadable),

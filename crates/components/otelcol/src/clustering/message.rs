@@ -190,6 +190,8 @@ pub(super) enum Response {
     Unsettled = 3,
     /// The receiver owns nothing, and is still sending what it holds.
     Leaving = 4,
+    /// Like `Unsettled`, but the records are neither on disk nor delivered, so their senders must retry.
+    Unstored = 5,
 }
 
 impl Body for Response {
@@ -201,7 +203,8 @@ impl Body for Response {
 
     fn decode(body: Bytes) -> Result<Self, Malformed> {
         let mut responses =
-            [Self::Accepted, Self::Full, Self::Malformed, Self::Unsettled, Self::Leaving].into_iter();
+            [Self::Accepted, Self::Full, Self::Malformed, Self::Unsettled, Self::Leaving, Self::Unstored]
+                .into_iter();
         responses
             .find(|response| body[..] == [*response as u8])
             .ok_or_else(|| Malformed::new("the response is malformed"))

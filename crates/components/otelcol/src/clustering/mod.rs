@@ -63,6 +63,9 @@ pub(crate) trait Routed: Transform<Signal = Otlp> + Buffering<Otlp> {
     /// Whether the result for an item depends on the earlier ones with its key. The owner then waits for the
     /// state and the older input that other nodes still have.
     const IS_ORDERED: bool = matches!(Self::ROUTE_BY.kind(), Kind::Metrics);
+    /// Whether the input continues to the queues behind the component, so that its sender waits until the owner
+    /// has written it. Otherwise it joins state that a crash loses anyway.
+    const PASSES_INPUT_ON: bool = Self::IS_ORDERED;
     /// Whether the component may flush for a source that stops, although other nodes still contribute.
     const MAY_FLUSH_EARLY: bool = false;
     /// A unit of state that follows its key to a new owner.
@@ -199,10 +202,6 @@ impl<T: Routed> PeerInput<Otlp> for Clustered<T> {
             forwarder
                 .activate(Instance { transform: self.transform.clone(), next: next.clone() }, self.terms);
         }
-    }
-
-    fn forwards(&self, kind: Kind) -> bool {
-        kind == T::ROUTE_BY.kind() && self.active_forwarder().is_some_and(Forwarder::has_peers)
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {

@@ -12,8 +12,8 @@ use super::message::{MAX_RECORD_BYTES, MESSAGE_BYTES, MovedState, Record};
 
 /// Some input cannot wait for capacity, such as a flush upstream. It may exceed the limit by this factor.
 const OVERFLOW_FACTOR: usize = 2;
-/// How long a sender waits for an owner. If it timed out instead, its retry would double the data that the
-/// other owners have accepted.
+/// How long a sender waits for an owner that only adds its data to state. If it timed out instead, its retry
+/// would double the data that the other owners have accepted.
 pub(super) const ACK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The queues of all peers. A record stays in its queue until the peer has accepted it.
@@ -76,7 +76,7 @@ impl<S> Queue<S> {
 }
 
 impl<S: MovedState> Outbox<S> {
-    pub fn new(limit: &StateLimit) -> Self {
+    pub fn new(limit: &StateLimit, is_durable: bool) -> Self {
         Self {
             queues: HashMap::new(),
             max_bytes: limit.max_bytes(),
@@ -85,13 +85,9 @@ impl<S: MovedState> Outbox<S> {
             charge: limit.charge(0),
             full_since: None,
             last_number: 0,
-            is_durable: false,
+            is_durable,
             is_closed: false,
         }
-    }
-
-    pub fn set_durable(&mut self, is_durable: bool) {
-        self.is_durable = is_durable;
     }
 
     /// Returns whether senders must wait.

@@ -50,7 +50,7 @@ pub(crate) enum RouteBy {
     /// The resource of a data point.
     Resource,
     /// A key that the function derives from the resource. Resources without one stay on their node.
-    Key(Kind, fn(&Resource<'_>) -> Option<RoutingKey>),
+    Key(Kind, fn(&ResourceGroup<'_>) -> Option<RoutingKey>),
 }
 
 impl RouteBy {
@@ -64,11 +64,11 @@ impl RouteBy {
     }
 
     /// Returns the key of all items of a resource, if they have a common one.
-    fn key_of(self, resource: &Resource<'_>) -> Option<RoutingKey> {
+    fn key_of(self, group: &ResourceGroup<'_>) -> Option<RoutingKey> {
         match self {
             Self::Trace(_) => None,
-            Self::Resource => Some(RoutingKey::of_resource(resource)),
-            Self::Key(_, key_of) => key_of(resource),
+            Self::Resource => Some(RoutingKey::of_resource(&group.resource())),
+            Self::Key(_, key_of) => key_of(group),
         }
     }
 }
@@ -130,7 +130,7 @@ impl Routes {
                 telemetry.spans().any(|span| is_foreign(RoutingKey::of_trace(&span.trace_id())))
             }
             RouteBy::Resource | RouteBy::Key(..) => {
-                telemetry.resources().any(|group| route_by.key_of(&group.resource()).is_some_and(is_foreign))
+                telemetry.resources().any(|group| route_by.key_of(&group).is_some_and(is_foreign))
             }
         }
     }
@@ -184,7 +184,7 @@ impl Routes {
     }
 
     fn assign_resource(&self, group: &ResourceGroup<'_>, route_by: RouteBy, shares: &mut [Share]) {
-        let key = route_by.key_of(&group.resource());
+        let key = route_by.key_of(group);
         let share = &mut shares[key.map_or(self.local_index(), |key| self.share_index(key))];
         RequestWriter::new(&mut share.request).encoded_resource_group(group.content());
 

@@ -186,7 +186,7 @@ impl Count {
         }
         Otlp::acknowledge(telemetry);
         if points > 0 {
-            next.consume(Telemetry::from_part(Kind::Metrics, tenant.part(out, points)));
+            next.consume(Telemetry::from_part(Kind::Metrics, tenant.awaited_part(out, points)));
         }
     }
 

@@ -152,7 +152,7 @@ impl SpanLogs {
             });
         }
         if lines > 0 {
-            next.consume(Telemetry::from_part(Kind::Logs, tenant.part(out, lines)));
+            next.consume(Telemetry::from_part(Kind::Logs, tenant.awaited_part(out, lines)));
         }
         Otlp::acknowledge(telemetry);
     }

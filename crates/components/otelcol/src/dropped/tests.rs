@@ -125,17 +125,17 @@ fn deltatocumulative_explains_a_repeated_point() {
 }
 
 #[test]
-fn prometheus_exporter_explains_deltas_and_old_points() {
+fn prometheus_exporter_explains_unknown_temporality_and_old_points() {
     let lines = observe(|setup| {
         let arguments = syntax::decode_str("forward_to = []", &Scope::new()).unwrap();
         let exporter = Prometheus::new(&arguments, setup).unwrap();
         let next = Fanout::new(Vec::new(), setup).unwrap();
 
-        for input in [sum(1, 5), sum(2, 5), sum(2, 4)] {
+        for input in [sum(0, 5), sum(2, 5), sum(2, 4)] {
             exporter.convert(input, &next);
         }
     });
 
     assert_eq!(lines.len(), 2, "{lines:?}");
-    assert!(lines[0].contains("deltatocumulative") && lines[1].contains("older than"), "{lines:?}");
+    assert!(lines[0].contains("neither cumulative") && lines[1].contains("older than"), "{lines:?}");
 }

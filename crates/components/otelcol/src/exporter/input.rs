@@ -69,11 +69,11 @@ pub(super) struct QueueInput {
     /// The request metadata that the exporter forwards.
     pub(super) tenant_keys: Vec<TenantKey>,
     pub(super) target: Target,
-    /// A round-robin counter. Traces and logs need no ordering between requests, so they rotate over the
-    /// lanes.
+    /// Traces and logs need no order between requests, so each has its own source.
     pub(super) next_source: AtomicU64,
     /// Set if the exporter delivers a request in parts. After a crash, payloads are sent again whole.
     pub(super) payload_limit: Option<PayloadLimit>,
+    pub(super) batch_limits: Arc<BatchLimits>,
 }
 
 /// The maximum size of a payload, if it is below that of a request.
@@ -93,6 +93,7 @@ impl Consume<Otlp> for QueueInput {
             limit.record(&telemetry);
         }
         let acknowledge = self.target.queue.ack_mode(&self.target.retry);
+        let target = self.batch_limits.target(self.target.kind);
         let (max_items, max_bytes) = self.target.queue.request_limits();
 
         let mut payloads = Vec::new();
@@ -105,7 +106,9 @@ impl Consume<Otlp> for QueueInput {
                     None => vec![piece],
                 };
 
-                let to_payload = |part| QueuedTelemetry::new(part, source, headers.clone(), acknowledge);
+                let to_payload = |part| {
+                    QueuedTelemetry::new(part, source, headers.clone(), acknowledge).with_batch_target(target)
+                };
                 payloads.extend(parts.into_iter().map(to_payload));
             }
         }
@@ -176,11 +179,6 @@ impl QueueControl for QueueInput {
             Capacity::Available => within_limit.unwrap_or(Capacity::Available),
             other => other,
         }
-    }
-
-    /// The queue is durable only if senders must wait for an acknowledgement.
-    fn is_durable(&self) -> bool {
-        self.target.queue.requires_ack()
     }
 
     fn flush(&self) {

@@ -85,7 +85,7 @@ impl Bridge for Loki {
             self.entries.inc_by(part.items as u64);
             EntryBatch::for_each_batch(part.content(), &mut |batch| {
                 self.processed.inc_by(batch.lines.len() as u64);
-                batch.send(&part.receipt, next);
+                part.receipt.scope(|| batch.send(&part.receipt, next));
             });
             part.receipt.acknowledge();
         }

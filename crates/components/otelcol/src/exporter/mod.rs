@@ -221,11 +221,9 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let mut config = target.queue.config(target.kind, target.url.as_written(), dir, &target.retry);
         if target.is_serial() {
             config.queue.max_shards = 1;
-        } else if target.kind == Kind::Metrics {
-            // Adding shards takes a minute. In a rollout, the next owner of a target would overtake the
-            // backlog of that time, which some backends then reject.
-            config.queue.min_shards = config.queue.max_shards;
         }
+        // Adding shards would take a minute, in which data waits although consumers are idle.
+        config.queue.min_shards = config.queue.max_shards;
         let backend = E::IS_LOAD_BALANCED
             .then(|| BackendMetrics::new(&metrics.endpoint))
             .transpose()
@@ -316,6 +314,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
             payload_limit: None,
+            batch_limits: self.batch_limits.clone(),
         };
         Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
     }

@@ -17,9 +17,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader, Records, StreamId};
-use model::{Receipt, Rejection};
+use model::SharedReceipts;
+use model::flow::BatchTarget;
 use otlp::{Entry, Kind, Level, RequestWriter, Telemetry};
-use parking_lot::Mutex;
 
 use super::metric_sources;
 use super::queue::ITEM_BYTES;
@@ -39,8 +39,6 @@ pub(super) const ORDERED: u64 = 0;
 /// When clients are acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AckMode {
-    /// When the data is queued.
-    Queued,
     /// When the data is delivered or written to disk.
     Stored,
     /// When the server has responded. Without retries, a copy on disk does not guarantee delivery.
@@ -51,9 +49,9 @@ pub enum AckMode {
 #[derive(Clone, Debug)]
 pub struct QueuedTelemetry {
     pub(super) content: Arc<Content>,
-    /// Shared between clones, so that each receipt is acknowledged once.
-    receipts: Arc<Mutex<Vec<Receipt>>>,
+    receipts: SharedReceipts,
     acknowledge: AckMode,
+    batch_target: BatchTarget,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -70,26 +68,29 @@ pub(super) struct Content {
 }
 
 impl QueuedTelemetry {
-    /// Wraps telemetry for the queue. With [`AckMode::Queued`], its receipts are acknowledged now, except
-    /// for replayable ones: their source does not wait, and must not advance past data in memory.
+    /// Wraps telemetry for the queue.
     pub fn new(telemetry: Telemetry, source: u64, headers: Box<str>, acknowledge: AckMode) -> Self {
         let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
         let items = telemetry.items() as u32;
-        let (mut parts, mut receipts) = (Vec::new(), Vec::new());
-        for part in telemetry.into_parts() {
-            parts.push(part.bytes);
-            if part.receipt.is_replayable() || (acknowledge != AckMode::Queued && part.receipt.is_tracked()) {
-                receipts.push(part.receipt);
-            } else {
-                part.receipt.acknowledge();
-            }
-        }
+        let (parts, receipts): (_, Vec<_>) =
+            telemetry.into_parts().into_iter().map(|part| (part.bytes, part.receipt)).unzip();
         let content = Content { source, time, items, headers, parts };
-        Self { content: Arc::new(content), receipts: Arc::new(Mutex::new(receipts)), acknowledge }
+        Self { receipts: SharedReceipts::new(receipts), acknowledge, ..Self::without_receipts(content) }
+    }
+
+    /// Makes the payload wait for others, if it has passed a batch processor at once for the sake of its sender.
+    #[must_use]
+    pub(super) fn with_batch_target(self, batch_target: BatchTarget) -> Self {
+        if self.awaits_write() { Self { batch_target, ..self } } else { self }
     }
 
     fn without_receipts(content: Content) -> Self {
-        Self { content: Arc::new(content), receipts: Arc::default(), acknowledge: AckMode::Queued }
+        Self {
+            content: Arc::new(content),
+            receipts: SharedReceipts::NONE,
+            acknowledge: AckMode::Stored,
+            batch_target: BatchTarget::default(),
+        }
     }
 
     /// Returns the size of the export request in bytes.
@@ -184,7 +185,6 @@ impl QueuedTelemetry {
 
 impl Payload for QueuedTelemetry {
     const ROW_NAME: &'static str = "OpenTelemetry items";
-    const NEEDS_ACK: bool = true;
     const ROW_WEIGHT: usize = ITEM_BYTES;
     const MIXED_SOURCE: Option<u64> = Some(ORDERED);
     type Counts = usize;
@@ -235,16 +235,20 @@ impl Payload for QueuedTelemetry {
         self.rows()
     }
 
-    fn acknowledge(&self) {
-        std::mem::take(&mut *self.receipts.lock()).into_iter().for_each(Receipt::acknowledge);
+    fn receipts(&self) -> &SharedReceipts {
+        &self.receipts
+    }
+
+    fn is_independent(&self) -> bool {
+        self.order() == OrderRequirement::Preferred
+    }
+
+    fn batch_target(&self) -> BatchTarget {
+        self.batch_target
     }
 
     fn awaits_response(&self) -> bool {
         self.acknowledge == AckMode::Sent
-    }
-
-    fn reject(&self, rejection: &Rejection) {
-        self.receipts.lock().iter().for_each(|receipt| receipt.reject(rejection));
     }
 }
 
@@ -311,7 +315,7 @@ mod tests {
         let json = format!(r#"{{"resourceMetrics":[{resources}]}}"#);
         let bytes = otlp::from_json(Kind::Metrics, json.as_bytes()).unwrap();
         let telemetry = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap();
-        let payload = QueuedTelemetry::new(telemetry, ORDERED, Box::default(), AckMode::Queued);
+        let payload = QueuedTelemetry::new(telemetry, ORDERED, Box::default(), AckMode::Stored);
 
         let runs = payload.resources(Kind::Metrics);
         let [(first, 2), (second, 1), (third, 1)] = runs[..] else { panic!("{runs:?}") };
@@ -329,7 +333,7 @@ mod tests {
             otlp::from_json(Kind::Logs, json.as_bytes()).unwrap()
         };
         let telemetry = Telemetry::validate(Kind::Logs, logs(&["a", "b", "c", "d"]).into()).unwrap();
-        let payload = QueuedTelemetry::new(telemetry, 7, "k: v\n".into(), AckMode::Queued);
+        let payload = QueuedTelemetry::new(telemetry, 7, "k: v\n".into(), AckMode::Stored);
 
         let remainder = payload.without_rows(Kind::Logs, &|row| row % 2 == 0).unwrap();
 
@@ -343,12 +347,12 @@ mod tests {
     fn replayable_source_is_not_acknowledged_from_memory() {
         let outcome = Arc::new(OnceLock::new());
         let reported = Arc::clone(&outcome);
-        let receipt = Receipt::replayable(move |is_safe| reported.set(is_safe).unwrap());
+        let receipt = model::Receipt::replayable(move |is_safe| reported.set(is_safe).unwrap());
         let part = otlp::Part { bytes: Bytes::from_static(b"\x0a\x00"), items: 1, origin: None, receipt };
         let telemetry = Telemetry::from_part(Kind::Logs, part);
-        let payload = QueuedTelemetry::new(telemetry, 1, Box::default(), AckMode::Queued);
+        let payload = QueuedTelemetry::new(telemetry, 1, Box::default(), AckMode::Stored);
         assert_eq!(outcome.get(), None);
-        payload.acknowledge();
+        payload.receipts().acknowledge();
         assert_eq!(outcome.get(), Some(&true));
     }
 }

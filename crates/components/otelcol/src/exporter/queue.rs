@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use delivery::SyncPolicy;
 use delivery::{BufferConfig, Config, DEFAULT_MEMORY_BYTES, QueueConfig, RetryLimit, WhenFull};
 use otlp::Kind;
 use sink::DiskQueue;
@@ -15,8 +16,8 @@ use crate::storage::Storage;
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "SendingQueue::validate")]
 pub struct SendingQueue {
-    /// Acknowledge telemetry as soon as it is queued. If `false`, clients wait until it is delivered or
-    /// written to disk.
+    /// With `false` and without retries, clients wait for the server's response. Otherwise they wait until
+    /// their data is written to disk or delivered, and the queue is always used.
     #[syntax(default = true)]
     pub enabled: bool,
     /// Maximum number of concurrent requests. The data points of one resource are sent one request at a time
@@ -32,14 +33,13 @@ pub struct SendingQueue {
     pub sizer: String,
     /// Apply backpressure to clients while this queue is full, even if other exporters could accept the data.
     pub block_on_overflow: bool,
-    /// Make clients wait until their data is delivered or written to disk. If retries are disabled, they wait
-    /// for the server's response.
+    /// Make clients wait for the server's response, if retries are disabled. Otherwise they always wait until
+    /// their data is written to disk or delivered.
     pub wait_for_result: bool,
     /// Maximum size of the requests that this node sends per second and signal, before compression and
     /// including retries. The rest waits in the queue. 0 means no limit. Not available in Alloy.
     pub max_bytes_per_second: ByteSize,
-    /// The `handler` export of an `otelcol.storage` component. If set, the queue is stored there, and clients
-    /// are acknowledged only after their data is written to disk or delivered.
+    /// The `handler` export of an `otelcol.storage` component. If set, the queue is stored there.
     pub storage: Option<Storage>,
     /// Combines queued telemetry into larger requests. Without this block, data is sent as soon as possible.
     #[syntax(block)]
@@ -119,19 +119,12 @@ impl SendingQueue {
         }
     }
 
-    /// Returns whether clients must wait for more than the data being queued.
-    pub fn requires_ack(&self) -> bool {
-        !self.enabled || self.wait_for_result || self.storage.is_some()
-    }
-
     /// Returns when senders are acknowledged.
     pub(super) fn ack_mode(&self, retry: &Retry) -> AckMode {
         if !retry.enabled && (!self.enabled || self.wait_for_result) {
             AckMode::Sent
-        } else if self.requires_ack() {
-            AckMode::Stored
         } else {
-            AckMode::Queued
+            AckMode::Stored
         }
     }
 
@@ -168,7 +161,9 @@ impl SendingQueue {
             None => (1, Duration::ZERO),
         };
         let mut disk = self.disk_queue.config(&self.queue_path(dir));
-        disk.fsync |= self.storage.as_ref().is_some_and(|storage| storage.fsync);
+        if self.storage.as_ref().is_some_and(|storage| storage.fsync) {
+            disk.fsync = SyncPolicy::Always;
+        }
         let memory = if self.sizer == "bytes" { self.queue_size.unwrap_or(0) as usize } else { 0 };
         Config {
             name: kind.name().into(),

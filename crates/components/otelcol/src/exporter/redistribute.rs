@@ -118,9 +118,8 @@ fn reroute(
     payloads: &[QueuedTelemetry],
 ) -> bool {
     let (result_tx, result_rx) = mpsc::channel();
-    let receipt = Receipt::reporting(move |is_acknowledged, rejection| {
-        // A 503 rejection means that a queue was full and did not accept the data.
-        let is_accepted = rejection.is_none_or(|rejection| rejection.status != 503);
+    let receipt = Receipt::awaited(move |is_acknowledged, rejection| {
+        let is_accepted = rejection.is_none_or(|rejection| !rejection.is_overflow);
         let _is_awaited = result_tx.send(is_acknowledged && is_accepted).is_ok();
     });
     route_and_flush(router, kind, origin_headers, payloads, receipt);
@@ -181,7 +180,7 @@ mod tests {
             br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"s"}]}]}]}"#,
         );
         let telemetry = Telemetry::validate(Kind::Traces, bytes.unwrap().into()).unwrap();
-        let payloads = [QueuedTelemetry::new(telemetry, 0, "a: 1\nb: 2\n".into(), AckMode::Queued)];
+        let payloads = [QueuedTelemetry::new(telemetry, 0, "a: 1\nb: 2\n".into(), AckMode::Stored)];
         for is_acknowledged in [true, false] {
             let queue = Arc::new(MockQueue {
                 is_acknowledged,

@@ -30,13 +30,9 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(300);
 
 /// Classifies an HTTP response.
 pub fn http(raw_response: &HttpResponse) -> Response {
-    let response = raw_response.classify(|| {
-        let message =
-            status_message(&raw_response.body).unwrap_or_else(|| raw_response.excerpt.trim().to_owned());
-        let message = if delivery::is_web_page(&message) { "a web page" } else { &message };
-        let colon = if message.is_empty() { "" } else { ": " };
-        format!("status {}{colon}{message}{}", raw_response.status, advice(raw_response.status))
-    });
+    let message = status_message(&raw_response.body);
+    let mut response = raw_response.classify_text(message.as_deref().unwrap_or(&raw_response.excerpt));
+    response.remark = advice(raw_response.status).map(Into::into);
     match response.outcome {
         Outcome::Accepted => success(
             partial_success_in_json(&raw_response.body)
@@ -55,15 +51,16 @@ fn success((rejected, message): (u64, String)) -> Response {
     }
 }
 
-fn advice(status: u16) -> &'static str {
+fn advice(status: u16) -> Option<&'static str> {
     match status {
-        300..=399 => " (redirects are not followed for telemetry: set the endpoint to the redirect target)",
-        404 | 405 | 410 | 415 => {
-            " (the telemetry stays queued: check the endpoint, to which paths such as /v1/traces are \
-             appended)"
+        300..=399 => {
+            Some("redirects are not followed for telemetry: set the endpoint to the redirect target")
         }
-        401 | 403 | 407 => " (the telemetry stays queued: check the exporter's credentials)",
-        _ => "",
+        404 | 405 | 410 | 415 => Some(
+            "the telemetry stays queued: check the endpoint, to which paths such as /v1/traces are appended",
+        ),
+        401 | 403 | 407 => Some("the telemetry stays queued: check the exporter's credentials"),
+        _ => None,
     }
 }
 
@@ -89,33 +86,36 @@ pub fn grpc(raw_response: &HttpResponse) -> Response {
         return response;
     };
     let name = CODES.get(code).copied().unwrap_or("UNKNOWN");
-    let (status, advice) = match name {
+    let status = match name {
         "OK" => return success(partial_success(&decompress(raw_response).unwrap_or_default())),
-        "INVALID_ARGUMENT" | "FAILED_PRECONDITION" => (400, ""),
-        "UNAUTHENTICATED" => (401, advice(401)),
-        "PERMISSION_DENIED" => (403, advice(403)),
-        "NOT_FOUND" | "UNIMPLEMENTED" => (
-            404,
-            " (the telemetry stays queued: the receiver does not accept this signal; check the \
-                 endpoint)",
-        ),
-        "ALREADY_EXISTS" => (409, ""),
-        "RESOURCE_EXHAUSTED" | "OUT_OF_RANGE" => (429, ""),
-        "CANCELLED" | "ABORTED" | "UNAVAILABLE" => (503, ""),
-        "DEADLINE_EXCEEDED" => (504, ""),
-        _ => (500, ""),
+        "INVALID_ARGUMENT" | "FAILED_PRECONDITION" => 400,
+        "UNAUTHENTICATED" => 401,
+        "PERMISSION_DENIED" => 403,
+        "NOT_FOUND" | "UNIMPLEMENTED" => 404,
+        "ALREADY_EXISTS" => 409,
+        "RESOURCE_EXHAUSTED" | "OUT_OF_RANGE" => 429,
+        "CANCELLED" | "ABORTED" | "UNAVAILABLE" => 503,
+        "DEADLINE_EXCEEDED" => 504,
+        _ => 500,
     };
+    let advice = match status {
+        404 => {
+            Some("the telemetry stays queued: the receiver does not accept this signal; check the endpoint")
+        }
+        _ => advice(status),
+    };
+
     let message = raw_response.headers.get("grpc-message").and_then(|value| value.to_str().ok());
     let message = percent_decode_str(message.unwrap_or_default()).decode_utf8_lossy();
     let colon = if message.is_empty() { "" } else { ": " };
-    Response {
-        outcome: delivery::classify(status, &message),
-        status,
-        retry_after: retry_info(&raw_response.headers),
-        message: format!("gRPC status {name}{colon}{message}{advice}"),
-        // The status is only the closest one to the gRPC code, and the message has its own remedy.
-        error_kind: delivery::ErrorKind::Other,
-    }
+
+    let mut response = Response::parse(status, &message);
+    response.retry_after = retry_info(&raw_response.headers);
+    response.message = format!("gRPC status {name}{colon}{message}");
+    response.remark = advice.map(Into::into);
+    // The status is only the closest one to the gRPC code, and the remark has its own remedy.
+    response.error_kind = delivery::ErrorKind::Other;
+    response
 }
 
 /// The maximum size of a decompressed response, as the specification recommends.

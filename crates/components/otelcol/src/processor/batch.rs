@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{Buffering, BuildError, Fanout, Flush, Parts, Setup, Transform};
-use model::Receipt;
-use model::flow::Downstream as _;
+use model::flow::{BatchSettings, BatchTarget};
 use otlp::{Kind, Origin, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntGauge};
@@ -68,8 +67,8 @@ const BYTE_BUCKETS: &[f64] = &[
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// Maximum time to wait for a batch to fill. With 0, data is forwarded immediately and only split by
-    /// `send_batch_max_size`. A batch is also sent immediately if its client waits for an exporter, as with
-    /// `wait_for_result` or `storage`, or for the node of a cluster that owns its metrics.
+    /// `send_batch_max_size`. Pushed data passes at once, so that its sender need not wait, and is batched
+    /// in the queues of the exporters with these settings.
     #[syntax(default = Duration::from_millis(200))]
     pub timeout: Duration,
     /// Number of spans, data points or log records that triggers sending a batch before `timeout`.
@@ -140,7 +139,11 @@ impl Transform for Batch {
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let max_items = Some(arguments.send_batch_max_size).filter(|size| *size > 0).unwrap_or(usize::MAX);
-        let limit = BatchLimit::new(max_items, arguments.output.receivers(), setup);
+        let target = match arguments.timeout {
+            Duration::ZERO => BatchTarget::default(),
+            timeout => BatchTarget { items: arguments.send_batch_size, timeout },
+        };
+        let limit = BatchLimit::new(BatchSettings { max_items, target }, arguments.output.receivers(), setup);
 
         Ok(Self {
             timeout: arguments.timeout,
@@ -164,16 +167,9 @@ impl Transform for Batch {
 
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         let kind = telemetry.kind();
-        // Unless something downstream needs the receipt, an acknowledgement only means that the data is in
-        // memory. Every queue holds replayable receipts, because they advance a file position or an offset.
-        // Only metrics need the order that waiting for a route gives.
-        let needs_receipt =
-            if kind == Kind::Metrics { next.needs_receipt(kind) } else { next.is_durable(kind) };
         let mut full = Vec::new();
         let mut pending = self.pending.lock();
         for part in telemetry.into_parts() {
-            let part =
-                if needs_receipt || part.receipt.is_replayable() { part } else { acknowledge_now(part) };
             self.add(&mut pending, kind, part, &mut full);
         }
         if kind == Kind::Metrics {
@@ -207,7 +203,7 @@ impl Buffering<Otlp> for Batch {
             trigger.inc();
             pending_batch
                 .telemetry
-                .split(self.limit.max_items, usize::MAX)
+                .split(self.limit.settings.max_items, usize::MAX)
                 .into_iter()
                 .for_each(|batch| self.send(batch, next));
         }
@@ -216,11 +212,6 @@ impl Buffering<Otlp> for Batch {
     fn has_buffered_data(&self) -> bool {
         self.pending.lock().iter().any(|pending_batch| pending_batch.items > 0)
     }
-}
-
-fn acknowledge_now(part: Part) -> Part {
-    part.receipt.acknowledge();
-    Part { receipt: Receipt::default(), ..part }
 }
 
 impl Batch {
@@ -248,8 +239,8 @@ impl Batch {
             self.metrics.by_size.inc();
             return full.push(Telemetry::from_part(kind, part));
         }
-        // A client that waits for its response sends no more data, so the batch would only time out.
-        let sender_waits = part.receipt.is_tracked() && !part.receipt.is_replayable();
+        // Its sender waits for the write to disk, so the exporters batch it afterwards.
+        let sender_waits = part.receipt.is_awaited();
         pending_batch.items += part.items;
         pending_batch.telemetry.push(part);
         let is_full = pending_batch.items >= self.size;
@@ -257,7 +248,7 @@ impl Batch {
             return;
         }
         let completed = std::mem::replace(&mut pending_batch.telemetry, Telemetry::empty(kind));
-        let mut batches = completed.split(self.limit.max_items, usize::MAX);
+        let mut batches = completed.split(self.limit.settings.max_items, usize::MAX);
         // The remainder of a large request starts the next batch.
         pending_batch.items = 0;
         pending_batch.created_at = Instant::now();

@@ -20,13 +20,16 @@ use crate::dropped::{copy_without_receipts, keep_or_record};
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
+/// Prometheus regards a series as ended after this long without samples.
+const DEFAULT_MAX_STALE: Duration = Duration::from_secs(300);
+
 /// Accumulates delta sums and histograms into cumulative ones, for backends such as Prometheus. Out-of-order
 /// points are dropped.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
     /// How long a series may go without points before its state is removed. Must be greater than 0.
-    #[syntax(default = Duration::from_secs(300))]
+    #[syntax(default = DEFAULT_MAX_STALE)]
     pub max_stale: Duration,
     /// Maximum number of tracked series. Points of further series are dropped. Must be greater than 0.
     #[syntax(default = i64::MAX)]
@@ -179,26 +182,7 @@ impl Transform for DeltaToCumulative {
             return next.consume(telemetry);
         }
 
-        let has_peers = self.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
-        let mut streams = self.streams.lock();
-        // With the block, the former owner of a series may be a node of release 1.3.0, whose totals do not move.
-        let may_restart = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
-            || streams.has_loss_within(self.arguments.max_stale);
-
-        let mut needs_zero = Vec::new();
-        let summed = streams.rewrite(telemetry, next, |streams, entry| {
-            let outcome = self.add(streams, entry, has_peers);
-            self.points.with_label_values(&[outcome.err().map_or("", DropReason::label)]).inc();
-
-            if may_restart {
-                needs_zero.extend(outcome.map(|outcome| outcome == Outcome::Started && !is_pulled(entry)));
-            }
-            keep_or_record(&self.dropped, entry, outcome.map(drop).map_err(DropReason::description))
-        });
-        drop(streams);
-
-        let mut output = self.zeros(&summed, &needs_zero);
-        output.append(summed);
+        let output = self.accumulate(telemetry, next);
         if !output.is_empty() {
             next.consume(output);
         }
@@ -215,13 +199,61 @@ impl Buffering<Otlp> for DeltaToCumulative {
     }
 
     fn release(&self, _: Flush, _: &Fanout<Otlp>) {
-        let mut streams = self.streams.lock();
-        streams.remove_stale(self.arguments.max_stale);
-        self.tracked.set(streams.len() as i64);
+        self.sweep();
     }
 }
 
 impl DeltaToCumulative {
+    /// Creates the conversion for another component, which gives each resource the owner of `key_of`.
+    pub(crate) fn embedded(
+        is_clustered: bool,
+        key_of: fn(&otlp::Resource<'_>) -> RoutingKey,
+        setup: &Setup,
+    ) -> Result<Self, BuildError> {
+        let arguments = Arguments {
+            max_stale: DEFAULT_MAX_STALE,
+            max_streams: i64::MAX,
+            clustering: (!is_clustered).then_some(Clustering { enabled: false }),
+            output: Output::default(),
+            debug_metrics: DebugMetrics::default(),
+        };
+
+        let conversion = Self::new(&arguments, setup)?;
+        conversion.streams.lock().key_of = key_of;
+        Ok(conversion)
+    }
+
+    /// Removes the series that have ended.
+    pub(crate) fn sweep(&self) {
+        let mut streams = self.streams.lock();
+        streams.remove_stale(self.arguments.max_stale);
+        self.tracked.set(streams.len() as i64);
+    }
+
+    /// Replaces the deltas of metrics with their totals. `next` determines the tenants.
+    pub(crate) fn accumulate(&self, telemetry: Telemetry, next: &Fanout<Otlp>) -> Telemetry {
+        let has_peers = self.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
+        let mut streams = self.streams.lock();
+        // With the block, the former owner of a series may be a node of release 1.3.0, whose totals do not move.
+        let may_restart = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
+            || streams.has_loss_within(self.arguments.max_stale);
+
+        let mut needs_zero = Vec::new();
+        let summed = streams.rewrite(telemetry, next, |streams, entry| {
+            let outcome = self.add(streams, entry, has_peers);
+            self.points.with_label_values(&[outcome.err().map_or("", DropReason::label)]).inc();
+            if may_restart {
+                needs_zero.extend(outcome.map(|outcome| outcome == Outcome::Started && !is_pulled(entry)));
+            }
+            keep_or_record(&self.dropped, entry, outcome.map(drop).map_err(DropReason::description))
+        });
+        drop(streams);
+
+        let mut output = self.zeros(&summed, &needs_zero);
+        output.append(summed);
+        output
+    }
+
     /// Replaces a delta with the total of its series.
     fn add(
         &self,

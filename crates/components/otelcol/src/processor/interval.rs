@@ -221,6 +221,7 @@ impl Buffering<Otlp> for Interval {
 
 impl Routed for Interval {
     const ROUTE_BY: RouteBy = RouteBy::Resource;
+    const PASSES_INPUT_ON: bool = false;
     /// The points of a scrape target must leave before its next owner has newer ones.
     const MAY_FLUSH_EARLY: bool = true;
     type Moved = MovedPoint;

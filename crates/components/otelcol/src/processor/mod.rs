@@ -20,7 +20,7 @@ pub mod resourcedetection;
 pub(crate) mod select;
 pub mod span;
 pub(crate) mod statements;
-mod streams;
+pub(crate) mod streams;
 pub mod tail_sampling;
 pub mod transform;
 

@@ -98,9 +98,9 @@ pub fn failure_units(telemetry: Telemetry, mode: ErrorMode) -> Vec<Telemetry> {
 pub fn reject(unit: Telemetry) {
     let message = "an OTTL statement or condition failed with error_mode = \"propagate\"; see the \
                    collector's log";
-    let rejection = Rejection { status: 503, message: message.into() };
+    let rejection = Rejection::new(503, message);
     for part in unit.into_parts() {
-        part.receipt.reject_synchronously(&rejection);
+        part.receipt.reject(&rejection);
         part.receipt.acknowledge();
     }
 }

@@ -1,9 +1,7 @@
 //! Request handling that receivers share: authentication, backpressure, decompression, durable
 //! acknowledgements and metrics.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -14,22 +12,17 @@ use net::server::{Peer, ReadError, RequestBody};
 use net::{BodyEncoding, Encoding};
 use otlp::{Kind, NameValuePairs, Origin, Otlp, Telemetry};
 use prometheus::{HistogramVec, IntCounterVec};
+use push_source::{ACK_TIMEOUT, PendingRequest, RequestKey, Unstored};
 use push_source::{Listener, Push, PushState, Rejection, WorkingMemory};
-use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::grpc::Code;
 use super::invalid_input::{InvalidCounter, InvalidReason};
 use super::item_counters::{self, Outcome};
 use super::partial::{Decoded, SkippedItems};
-use super::pending::PendingRequests;
 use crate::auth::Handler;
 use crate::expansion;
 use crate::own_metrics::{DEFAULT_BUCKETS, DURATION_BUCKETS, Identified};
 use crate::server::{COMPRESSION_ALGORITHMS, GrpcServer, HttpServer};
-
-/// How long a request without a timeout of its own waits for a durable acknowledgement. SDKs time out after
-/// 10 seconds.
-const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Headers that may differ between retries of a request.
 const PER_ATTEMPT_HEADERS: [&str; 5] =
@@ -59,7 +52,6 @@ pub(super) struct ReceiverState {
     pub http_request_sizes: HistogramVec,
     pub http_response_sizes: HistogramVec,
     pub invalid: InvalidCounter,
-    pending: PendingRequests,
     ports: ArcSwap<Vec<Port>>,
 }
 
@@ -108,7 +100,6 @@ impl ReceiverState {
             accepted: counters(Outcome::Accepted)?,
             rejected: counters(Outcome::Rejected)?,
             invalid: InvalidCounter::new(setup).map_err(BuildError::new)?,
-            pending: PendingRequests::default(),
             ports: ArcSwap::new(Port::from_arguments::<R>(arguments)),
         })
     }
@@ -176,10 +167,6 @@ pub(super) enum RequestError {
     NotAccepted(Rejection),
     /// The request arrived on a port that the current arguments do not have.
     Reloading,
-    AckTimeout,
-    Lost,
-    /// A processor or an exporter dropped the data.
-    ExportFailed(model::Rejection),
 }
 
 impl From<Rejection> for RequestError {
@@ -193,12 +180,7 @@ impl RequestError {
         match self {
             Self::Unauthenticated(message) => (*message).to_owned(),
             Self::NotAccepted(rejection) => rejection.to_string(),
-            Self::ExportFailed(rejection) => format!("export failed: {}", rejection.message),
             Self::Reloading => "the receiver is being reloaded; retry the request".to_owned(),
-            Self::AckTimeout => {
-                "timed out waiting for the telemetry to be stored or delivered; retry the request".to_owned()
-            }
-            Self::Lost => "the telemetry was lost in the pipeline; retry the request".to_owned(),
         }
     }
 
@@ -210,10 +192,12 @@ impl RequestError {
             Self::NotAccepted(
                 Rejection::BodyRead(ReadError::TooLarge { .. }) | Rejection::ExpansionLimit(_),
             ) => (Code::ResourceExhausted, StatusCode::PAYLOAD_TOO_LARGE),
-            Self::NotAccepted(Rejection::Downstream(_) | Rejection::BodyRead(_))
-            | Self::AckTimeout
-            | Self::Lost => (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
-            Self::ExportFailed(rejection) => {
+            Self::NotAccepted(
+                Rejection::Downstream(_)
+                | Rejection::BodyRead(_)
+                | Rejection::Unstored(Unstored::TimedOut | Unstored::Lost),
+            ) => (Code::Unavailable, StatusCode::SERVICE_UNAVAILABLE),
+            Self::NotAccepted(Rejection::Unstored(Unstored::Rejected(rejection))) => {
                 let status =
                     StatusCode::from_u16(rejection.status).ok().filter(|status| status.as_u16() >= 400);
                 let status = status.unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
@@ -313,14 +297,11 @@ impl TransportOptions {
         // limits the total memory of all bodies. The gRPC frame header adds five bytes.
         let (parts, body) = push_state.read(request, self.max_bytes.saturating_add(5)).await?;
         let (max, algorithms) = (self.max_bytes, self.algorithms);
-        let ack_timeout =
-            net::grpc::timeout(&parts.headers).map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout / 10 * 9);
-        // A client that times out retries with the same bytes. The hash includes the signal, headers and
-        // identity, so that equal bodies of different signals or tenants are distinct requests.
-        let hash = push_state.downstream().needs_receipt(kind).then(|| request_hash(kind, &origin, &body));
+        let ack_timeout = net::grpc::timeout(&parts.headers).map_or(ACK_TIMEOUT, |timeout| timeout / 10 * 9);
+        let key = request_key(kind, &origin, &body);
         let size =
             if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
-        let (Decoded { telemetry, skipped }, _working) = push_state
+        let (Decoded { telemetry, skipped }, working) = push_state
             .process(body, size, move |_, body| {
                 let mut working = WorkingMemory::new(body.len());
                 let message = decompress(&parts.headers, &body.bytes(), max, algorithms, &mut working)?;
@@ -343,12 +324,11 @@ impl TransportOptions {
             return Err(Rejection::Malformed(error.clone()).into());
         }
 
-        let outcome = Self::forward(push_state, telemetry, origin, hash, ack_timeout).await;
+        let forwarded = Self::forward(push_state, telemetry, origin, key);
+        drop(working);
+        let outcome = async { Ok::<_, Rejection>(forwarded?.wait(ack_timeout).await?) }.await;
         state.count(kind, self.transport, items, outcome.is_ok());
         outcome?;
-        if kind == Kind::Metrics {
-            push_state.wait_for_owners().await;
-        }
 
         // A rejected request is retried, so its invalid items are counted only now.
         skipped.report(&state.invalid);
@@ -358,41 +338,23 @@ impl TransportOptions {
         Ok(skipped)
     }
 
-    /// Forwards a decoded request. With a `hash`, waits until its receipt is acknowledged.
-    async fn forward<R: TelemetryReceiver>(
+    /// Forwards a decoded request, if there is capacity.
+    fn forward<R: TelemetryReceiver>(
         push_state: &PushState<R>,
         telemetry: Telemetry,
         origin: Arc<Origin>,
-        hash: Option<u64>,
-        ack_timeout: Duration,
-    ) -> Result<(), RequestError> {
-        admit(push_state, &telemetry)?;
-        if telemetry.items() == 0 {
-            return Ok(()); // SDKs send empty requests to check connectivity.
-        }
-        let state = push_state.push.state();
-        let next = push_state.downstream().clone();
-        if let Some(hash) = hash {
-            let (outcome, receipt) = state.pending.request(hash);
-            if let Some(receipt) = receipt {
-                next.consume(telemetry.with_origin_and_receipt(Some(origin), &receipt));
-                receipt.acknowledge();
+        key: RequestKey,
+    ) -> Result<PendingRequest, Rejection> {
+        expansion::check(&telemetry)?;
+
+        let (kind, items) = (telemetry.kind(), telemetry.items());
+        let forwarded = push_state.forward(kind, key, |next, receipt| {
+            // SDKs send empty requests to check connectivity.
+            if items > 0 {
+                next.consume(telemetry.with_origin_and_receipt(Some(origin), receipt));
             }
-            match outcome.wait(ack_timeout).await {
-                Some(Ok(())) => {}
-                Some(Err(rejection)) => {
-                    return Err(rejection.map_or(RequestError::Lost, RequestError::ExportFailed));
-                }
-                None => return Err(RequestError::AckTimeout),
-            }
-        } else {
-            let receipt = model::Receipt::synchronous();
-            next.consume(telemetry.with_origin_and_receipt(Some(origin), &receipt));
-            if let Some(rejection) = receipt.rejection() {
-                return Err(RequestError::ExportFailed(rejection.clone()));
-            }
-        }
-        Ok(())
+        });
+        forwarded.inspect_err(|_| push_state.downstream().count_rejected(kind, items))
     }
 }
 
@@ -429,13 +391,10 @@ fn decompress(
     })
 }
 
-/// Identifies a request across the attempts of its client. The value is used only within this process.
-fn request_hash(kind: Kind, origin: &Origin, body: &[u8]) -> u64 {
+/// Equal bodies of different signals or tenants are distinct requests.
+fn request_key(kind: Kind, origin: &Origin, body: &[u8]) -> RequestKey {
     let headers: Vec<_> =
         origin.headers.iter().filter(|(name, _)| !PER_ATTEMPT_HEADERS.contains(&&**name)).collect();
 
-    let mut identity = DefaultHasher::new();
-    (kind, headers, &origin.attributes).hash(&mut identity);
-
-    xxh3_64_with_seed(body, identity.finish())
+    RequestKey::new((kind, headers, &origin.attributes), body)
 }

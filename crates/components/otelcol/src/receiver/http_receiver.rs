@@ -72,6 +72,8 @@ impl<P: HttpProtocol> Push for HttpReceiver<P> {
     type Debug = DebugInfo;
     type Signal = Otlp;
 
+    const REPORTS_REJECTIONS: bool = true;
+
     fn new(arguments: &P::Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             arguments: ArcSwap::from_pointee(arguments.clone()),

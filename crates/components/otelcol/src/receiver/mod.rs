@@ -19,7 +19,6 @@ pub mod nginx;
 pub mod otlp;
 mod otlp_salvage;
 mod partial;
-mod pending;
 pub(crate) mod polling;
 pub mod prometheus;
 mod protobuf;

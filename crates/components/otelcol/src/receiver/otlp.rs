@@ -130,6 +130,8 @@ impl Push for Receiver {
     type Debug = DebugInfo;
     type Signal = Otlp;
 
+    const REPORTS_REJECTIONS: bool = true;
+
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let calls = RpcMetrics::new(setup.metrics(), "server").map_err(BuildError::new)?;
         Ok(Self {

@@ -232,21 +232,16 @@ async fn shutdown_forwards_remaining_data_to_stalled_queue() {
 }
 
 /// Sends one item with a receipt. Returns whether it was acknowledged immediately, and how many items had
-/// reached a durable queue by then.
-fn send_with_receipt<T: Transform<Signal = Otlp>>(
-    settings: &str,
-    kind: Kind,
-    is_file: bool,
-) -> (bool, usize) {
-    let queue = MockQueue::durable();
+/// reached the queue by then.
+fn send_with_receipt<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind) -> (bool, usize) {
+    let queue = MockQueue::default();
     let source = format!("{settings}\n{OUTPUT}");
     let processor = RunningComponent::stateless::<TransformComponent<T>>(&source, &scope(&queue.input()));
     let (sender, mut outcome) = oneshot::channel();
-    let on_result = move |is_acknowledged: bool| {
+    let receipt = Receipt::awaited(move |is_acknowledged, _| {
         let _is_awaited = sender.send(is_acknowledged).is_ok();
-    };
-    let receipt = if is_file { Receipt::replayable(on_result) } else { Receipt::new(on_result) };
-    processor.input().consume(telemetry(kind, 1).with_origin_and_receipt(None, &receipt));
+    });
+    receipt.scope(|| processor.input().consume(telemetry(kind, 1).with_origin_and_receipt(None, &receipt)));
     receipt.acknowledge();
     let accepted = queue.0.lock().accepted;
     (outcome.try_recv() == Ok(true), accepted)
@@ -254,16 +249,11 @@ fn send_with_receipt<T: Transform<Signal = Otlp>>(
 
 #[tokio::test]
 async fn batch_does_not_delay_waiting_client() {
-    assert_eq!(send_with_receipt::<Batch>(HUGE_BATCH, Kind::Traces, false), (true, 1));
+    assert_eq!(send_with_receipt::<Batch>(HUGE_BATCH, Kind::Traces), (true, 1));
 }
 
 #[tokio::test]
 async fn batch_holds_the_acknowledgment_of_a_file_source() {
-    assert_eq!(send_with_receipt::<Batch>(HUGE_BATCH, Kind::Traces, true), (false, 0));
-}
-
-#[tokio::test]
-async fn batch_holds_the_acknowledgment_of_a_file_source_before_a_default_queue() {
     let queue = MockQueue::default();
     let source = format!("{HUGE_BATCH}\n{OUTPUT}");
     let batch = RunningComponent::stateless::<TransformComponent<Batch>>(&source, &scope(&queue.input()));
@@ -280,17 +270,18 @@ async fn batch_holds_the_acknowledgment_of_a_file_source_before_a_default_queue(
 
 #[tokio::test]
 async fn sampling_and_aggregation_acknowledge_from_memory() {
-    assert_eq!(send_with_receipt::<TailSampling>(SAMPLE_ALL, Kind::Traces, false), (true, 0));
-    assert_eq!(send_with_receipt::<Interval>("", Kind::Metrics, false), (true, 0));
+    assert_eq!(send_with_receipt::<TailSampling>(SAMPLE_ALL, Kind::Traces), (true, 0));
+    assert_eq!(send_with_receipt::<Interval>("", Kind::Metrics), (true, 0));
     let histogram = "histogram { explicit {} }";
-    assert_eq!(send_with_receipt::<SpanMetrics>(histogram, Kind::Traces, false), (true, 0));
-    assert_eq!(send_with_receipt::<ServiceGraph>("", Kind::Traces, false), (true, 0));
-    assert_eq!(send_with_receipt::<HostInfo>("", Kind::Traces, false), (true, 0));
+    assert_eq!(send_with_receipt::<SpanMetrics>(histogram, Kind::Traces), (true, 0));
+    assert_eq!(send_with_receipt::<ServiceGraph>("", Kind::Traces), (true, 0));
+    assert_eq!(send_with_receipt::<HostInfo>("", Kind::Traces), (true, 0));
 }
 
 #[tokio::test]
-async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
-    let queue = MockQueue::durable();
+async fn count_and_spanlogs_report_the_loss_of_their_output() {
+    let queue = MockQueue::default();
+    queue.0.lock().never_acknowledges = true;
     let (scope, output) = (scope(&queue.input()), "output {\nmetrics = [to]\nlogs = [to]\n}");
     let count = RunningComponent::stateless::<TransformComponent<Count>>(output, &scope);
     let spanlogs = RunningComponent::stateless::<TransformComponent<SpanLogs>>(
@@ -298,8 +289,11 @@ async fn count_and_spanlogs_do_not_wait_for_the_exporter() {
         &scope,
     );
     for connector in [count, spanlogs] {
-        assert!(!connector.input().is_durable(Kind::Traces));
-        connector.input().consume(telemetry(Kind::Traces, 1));
+        let (sender, mut outcome) = oneshot::channel();
+        let receipt = Receipt::awaited(move |is_acknowledged, _| sender.send(is_acknowledged).unwrap());
+        receipt.scope(|| connector.input().consume(telemetry(Kind::Traces, 1)));
+        receipt.acknowledge();
+        assert_eq!(outcome.try_recv(), Ok(false));
     }
     assert_eq!(queue.0.lock().accepted, 2);
 }

@@ -120,6 +120,7 @@ async fn acknowledged_data_survives_crash() {
         assert_survives_crash(&directory, 2).await;
     };
     tokio::join!(
+        check("http", ""),
         check("http", "wait_for_result = true"),
         check("http", "enabled = false"),
         check("http", "storage = disk"),
@@ -136,18 +137,6 @@ async fn acknowledged_data_survives_crash_behind_batch() {
     let source = format!("timeout = \"1h\"\n{OUTPUT}");
     let batch = RunningComponent::stateless::<TransformComponent<Batch>>(&source, &scope(&exporter.input()));
     send_two_spans("http", &batch.input()).await;
-    assert_survives_crash(&directory, 2).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn default_queue_writes_undelivered_data_to_disk() {
-    let (directory, backend) = (tempfile::tempdir().unwrap(), Backend::unavailable());
-    let exporter = backend.exporter("", &directory);
-    send_two_spans("http", &exporter.input()).await;
-    let written = "collector_queue_spilled";
-    let is_written =
-        |line: &str| line.starts_with(written) && line.contains("traces") && line.ends_with(" 2");
-    until("the spans are on disk", || exporter.setup.metrics().text().lines().any(is_written)).await;
     assert_survives_crash(&directory, 2).await;
 }
 
@@ -199,19 +188,19 @@ async fn full_disk_queue_rejects_requests_and_keeps_acknowledged_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn faro_acknowledges_from_memory() {
-    let queue = MockQueue::durable();
+async fn faro_client_gets_503_without_acknowledgment() {
+    let queue = MockQueue::default();
     queue.0.lock().never_acknowledges = true;
     let source = "server { listen_port = 0 }\noutput { traces = [to] }";
     let (receiver, _) = listen::<Faro>(source, &scope(&queue.input()));
     let body = r#"{"traces": {"resourceSpans": [{"scopeSpans": [{"spans": [{"name": "load"}]}]}]}}"#;
-    assert_eq!(post(receiver.address(), "/collect", &[JSON], body).await, 202);
+    assert_eq!(post(receiver.address(), "/collect", &[JSON], body).await, 503);
     assert_eq!(queue.0.lock().accepted, 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_client_gets_503_without_acknowledgment() {
-    let queue = MockQueue::durable();
+    let queue = MockQueue::default();
     queue.0.lock().never_acknowledges = true;
     let (receiver, setup) = listen::<Receiver>(&format!("{HTTP}\n{OUTPUT}"), &scope(&queue.input()));
     assert_eq!(post(receiver.address(), "/v1/traces", &[PROTOBUF], request(Kind::Traces, 2)).await, 503);
@@ -243,7 +232,7 @@ impl<S: Signal> Consume<S> for Destination {
     }
 
     fn walk(&self, _: S::Kind, visitor: &mut dyn Visitor) {
-        visitor.queue(&MockQueue::durable());
+        visitor.queue(&MockQueue::default());
     }
 }
 

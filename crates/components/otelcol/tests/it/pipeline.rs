@@ -79,7 +79,6 @@ pub struct MockQueue(pub Arc<Mutex<QueueState>>);
 
 #[derive(Default)]
 pub struct QueueState {
-    pub is_durable: bool,
     /// Reports that it is full, as with a disk queue at 90 % of its limit.
     pub is_stalled: bool,
     /// Drops receipts instead of acknowledging them.
@@ -90,10 +89,6 @@ pub struct QueueState {
 }
 
 impl MockQueue {
-    pub fn durable() -> Self {
-        Self(Arc::new(Mutex::new(QueueState { is_durable: true, ..QueueState::default() })))
-    }
-
     pub fn input(&self) -> Consumer {
         let input = Consumer::new("queue");
         input.fill(self.clone());
@@ -135,10 +130,6 @@ impl QueueControl for MockQueue {
     fn capacity(&self) -> Capacity {
         let state = self.0.lock();
         if state.is_stalled || state.bytes > CAPACITY / 2 { Capacity::Full } else { Capacity::Available }
-    }
-
-    fn is_durable(&self) -> bool {
-        self.0.lock().is_durable
     }
 }
 

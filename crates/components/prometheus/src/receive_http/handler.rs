@@ -10,6 +10,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use net::server::{Reply, RequestBody};
+use push_source::{ACK_TIMEOUT, PendingRequest, RequestKey};
 use push_source::{PushState, Rejection, WorkingMemory};
 
 use super::ReceiveHttp;
@@ -43,9 +44,6 @@ pub(super) async fn handle(server: Arc<PushState<ReceiveHttp>>, request: Request
     }
 
     let result = write(&server, request).await;
-    if result.is_ok() {
-        server.wait_for_owners().await;
-    }
 
     result.unwrap_or_else(|rejection| {
         server.push.metrics.rejected_requests.with_label_values(&[rejection.reason()]).inc();
@@ -80,19 +78,43 @@ async fn write(
         return Ok(write_response(version, written, "see the response to the first attempt for the reasons"));
     }
     let size = body.len();
-    server
-        .process(body, size, move |server, body| decode_and_forward(server, body, key, compression, version))
-        .await
+    let forwarded = server.process(body, size, move |server, body| {
+        decode_and_forward(server, body, RequestKey::new(key, &[]), compression, version)
+    });
+    let Forwarded { request, written, rejections, dropped_exemplars } = forwarded.await?;
+    request.wait(ACK_TIMEOUT).await?;
+
+    // A request is recorded only now, or the retry of lost data would be discarded as a duplicate.
+    component.request_cache.insert(key, written);
+    component.metrics.invalid_samples.inc_by(rejections.invalid_samples);
+    component.metrics.dropped_exemplars.inc_by(dropped_exemplars);
+    component.metrics.rejected_samples.inc_by(rejections.samples);
+    if written.rejected.is_some() {
+        component.metrics.rejected_requests.with_label_values(&["partial"]).inc();
+    }
+    if written.rejected.is_some() || dropped_exemplars > 0 {
+        log_dropped_data(server, &rejections, dropped_exemplars);
+    }
+
+    Ok(write_response(version, written, &rejections.text()))
+}
+
+/// A request whose valid samples have been forwarded.
+struct Forwarded {
+    request: PendingRequest,
+    written: WrittenCounts,
+    rejections: Rejections,
+    dropped_exemplars: u64,
 }
 
 /// Decodes a request and forwards all of its valid samples, or none if there is no capacity for them.
 fn decode_and_forward(
     server: &PushState<ReceiveHttp>,
     body: &[u8],
-    key: u128,
+    key: RequestKey,
     compression: Compression,
     version: Version,
-) -> Result<Reply, Rejection> {
+) -> Result<Forwarded, Rejection> {
     let component = &server.push;
     let mut working = WorkingMemory::new(body.len());
     working.reserve(decoding_bytes(body, compression))?;
@@ -100,23 +122,12 @@ fn decode_and_forward(
     let decoded = component.decoder.load().decode(body, compression, version, now_ms(), &mut rejections);
     let DecodedRequest { batches, samples, histograms, exemplars, dropped_exemplars } =
         decoded.map_err(|rejected| Rejection::Malformed(rejected.0))?;
-    server.check_capacity(())?;
-    let next = server.downstream();
-    // Lost data must not be recorded as accepted, or the retry would be discarded as a duplicate.
-    server.forward(|| batches.into_iter().for_each(|batch| next.consume(batch)))?;
-    component.metrics.invalid_samples.inc_by(rejections.invalid_samples);
-    component.metrics.dropped_exemplars.inc_by(dropped_exemplars);
-    component.metrics.rejected_samples.inc_by(rejections.samples);
+    let request =
+        server.forward((), key, |next, _| batches.into_iter().for_each(|batch| next.consume(batch)))?;
+
     let rejected = (rejections.count > 0).then_some(rejections.samples);
     let written = WrittenCounts { samples, histograms, exemplars, rejected };
-    component.request_cache.insert(key, written);
-    if rejected.is_some() {
-        component.metrics.rejected_requests.with_label_values(&["partial"]).inc();
-    }
-    if rejected.is_some() || dropped_exemplars > 0 {
-        log_dropped_data(server, &rejections, dropped_exemplars);
-    }
-    Ok(write_response(version, written, &rejections.text()))
+    Ok(Forwarded { request, written, rejections, dropped_exemplars })
 }
 
 /// Estimates the memory for the decompressed message, its index and the resulting batches.

@@ -63,7 +63,9 @@ pub struct Endpoint {
     /// Whether exemplars are sent.
     #[syntax(default = true)]
     pub send_exemplars: bool,
-    /// Whether native histograms are sent.
+    /// Whether native histograms are sent, which includes OpenTelemetry's exponential histograms. If the
+    /// receiver has them disabled, it gets everything else. Alloy's default is `false`.
+    #[syntax(default = true)]
     pub send_native_histograms: bool,
     /// Protocol version: `prometheus.WriteRequest` (remote write 1.0) or the experimental
     /// `io.prometheus.write.v2.Request` (2.0). If the server does not support 2.0, the endpoint falls back to

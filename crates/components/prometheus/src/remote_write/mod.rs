@@ -42,7 +42,6 @@ use moved_series::MovedSeries;
 pub use ordering::BacklogWait;
 use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
-pub use push_source::PendingPushes;
 use sent::{SentSeries, WriterRegistry};
 use series::ActiveSeries;
 
@@ -144,9 +143,8 @@ impl Writer for RemoteWrite {
         });
         let forwarding_metrics = ForwardingMetrics::register(setup.metrics()).map_err(BuildError::new)?;
         let forwarding = cluster.as_deref().map(|cluster| {
-            let pending = setup.services().get::<PendingPushes>().as_deref().cloned().unwrap_or_default();
             let group = push_group.clone();
-            Forwarding::start(cluster.clone(), setup.id(), group, local.clone(), pending, forwarding_metrics)
+            Forwarding::start(cluster.clone(), setup.id(), group, local.clone(), forwarding_metrics)
         });
         let input = RemoteWriteInput(forwarding.as_ref().map_or(local, Forwarding::input));
 

@@ -22,9 +22,19 @@ fn disk_queue_size_is_explicit_or_from_volume() {
             syntax::decode_str(&source, &Scope::new()).map_err(|error| error.to_string())?;
         Ok::<_, String>(arguments.endpoint[0].disk_queue.config(Path::new("/data")))
     };
-    assert_eq!(disk_config("").map(|disk| (disk.max_bytes, disk.fsync)), Ok((None, false)));
+    assert_eq!(
+        disk_config("").map(|disk| (disk.max_bytes, disk.fsync)),
+        Ok((None, remote_write::SyncPolicy::Backlog))
+    );
+    assert_eq!(
+        disk_config("disk_queue { fsync = false }").map(|disk| disk.fsync),
+        Ok(remote_write::SyncPolicy::Never)
+    );
     let explicit = disk_config("disk_queue {\nmax_bytes = 2097152\nfsync = true\n}");
-    assert_eq!(explicit.map(|disk| (disk.max_bytes, disk.fsync)), Ok((Some(2_097_152), true)));
+    assert_eq!(
+        explicit.map(|disk| (disk.max_bytes, disk.fsync)),
+        Ok((Some(2_097_152), remote_write::SyncPolicy::Always))
+    );
     assert!(disk_config("disk_queue {\nmax_bytes = 5\n}").unwrap_err().contains("at least 1048576"));
 }
 

@@ -337,10 +337,6 @@ mod tests {
             Capacity::Available
         }
 
-        fn is_durable(&self) -> bool {
-            true
-        }
-
         fn pause(&self, _: u64) {
             self.0.lock().push("pause");
         }

@@ -19,6 +19,7 @@ use std::sync::Arc;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, Payload, RecordHeader, Records};
 use model::profiles::{Profile, Upload};
+use model::{Receipt, SharedReceipts};
 use prost::Message as _;
 
 use crate::messages::{Label, PushRequest, Sample, Series};
@@ -45,6 +46,7 @@ pub(super) struct Content {
     pub upload: Option<Upload>,
     /// The request's body.
     pub body: Bytes,
+    receipts: SharedReceipts,
 }
 
 impl From<Profile> for QueuedProfile {
@@ -60,7 +62,8 @@ impl From<Profile> for QueuedProfile {
             }
             None => (None, encode_push_request(profile)),
         };
-        Self(Arc::new(Content { source, time, upload, body }))
+        let receipts = SharedReceipts::new([Receipt::current()]);
+        Self(Arc::new(Content { source, time, upload, body, receipts }))
     }
 }
 
@@ -95,6 +98,15 @@ impl Payload for QueuedProfile {
         self.0.source
     }
 
+    fn receipts(&self) -> &SharedReceipts {
+        &self.0.receipts
+    }
+
+    /// Pyroscope computes deltas between the profiles of a scraped target, but not between uploads.
+    fn is_independent(&self) -> bool {
+        self.0.upload.is_some()
+    }
+
     fn rows(&self) -> usize {
         1
     }
@@ -120,7 +132,7 @@ impl Codec for ProfileCodec {
     type Payload = QueuedProfile;
 
     fn write(&mut self, record: u64, QueuedProfile(content): &QueuedProfile, out: &mut Records) {
-        let Content { source, time, upload, body } = &**content;
+        let Content { source, time, upload, body, .. } = &**content;
         let (query, content_type) =
             upload.as_ref().map_or(("", ""), |upload| (&upload.query, &upload.content_type));
         out.put(|bytes| {
@@ -159,7 +171,7 @@ fn split(mut content: &[u8]) -> Result<(u64, Content, &[u8]), MalformedRecord> {
     let text = |bytes| std::str::from_utf8(bytes).map_err(|_| MalformedRecord);
     let upload = Upload { query: text(query)?.into(), content_type: text(content_type)?.into() };
     let upload = Some(upload).filter(|upload| !upload.query.is_empty());
-    Ok((record, Content { source, time, upload, body: Bytes::new() }, body))
+    Ok((record, Content { source, time, upload, ..Content::default() }, body))
 }
 
 #[cfg(test)]
@@ -179,7 +191,7 @@ mod tests {
         let upload = Upload { query: "from=1&until=2".into(), content_type: "binary/octet-stream".into() };
         let queued = [None, Some(upload)].map(|upload| QueuedProfile::from(profile(upload)));
         assert_eq!(&*queued[1].0.upload.as_ref().unwrap().query, "name=app%7Benv%3Da%26b%7D&from=1&until=2");
-        let mut log = delivery::Log::<QueuedProfile>::open(dir.path(), 1 << 20, false).unwrap();
+        let mut log = delivery::Log::<QueuedProfile>::open(dir.path(), 1 << 20).unwrap();
         let records: Vec<_> = queued.iter().map(|queued| (queued, false)).collect();
         log.append(&records, &mut delivery::Losses::default()).unwrap();
         let restored = log.read(usize::MAX, &mut delivery::Losses::default());

@@ -119,7 +119,7 @@ impl Protocol for Pyroscope {
                 return Response::transport_error(ErrorKind::Timeout.error(message));
             }
         };
-        let mut response = raw_response.classify(|| raw_response.describe("profiles", URL_HINT));
+        let mut response = raw_response.classify("profiles", URL_HINT);
         match response.outcome {
             Outcome::Accepted => Metrics::count(&self.metrics.sent, content.body.len()),
             Outcome::Partial(_) => response.outcome = Outcome::Rejected,
@@ -157,7 +157,7 @@ impl Pyroscope {
 
     async fn push_nothing(&self) -> Response {
         match self.push(Bytes::new()).await {
-            Ok(response) => response.classify(|| response.describe("profiles", URL_HINT)),
+            Ok(response) => response.classify("profiles", URL_HINT),
             Err(error) => Response::transport_error(error),
         }
     }

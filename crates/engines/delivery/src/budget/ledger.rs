@@ -71,6 +71,8 @@ pub(super) struct LogEntry {
     pub behind: bool,
     /// Whether the log's sources can wait.
     pub protected: bool,
+    /// The bytes of the protected records, if only some of its sources can wait.
+    pub protected_bytes: u64,
     eviction_requested: bool,
     wake: Arc<Notify>,
 }
@@ -86,9 +88,22 @@ impl LogEntry {
 #[derive(Default)]
 struct QuotaEntry {
     max_bytes: Option<u64>,
+    /// Whether it gets data whose source cannot wait.
+    is_scraped: bool,
     /// The sum over `logs`, cached because the data path reads it.
     total: Usage,
     logs: BTreeMap<u64, LogEntry>,
+}
+
+impl QuotaEntry {
+    /// Returns whether its scrapes are going to take any space that is left.
+    fn has_growing_backlog(&self) -> bool {
+        self.is_scraped && self.logs.values().any(|log| log.behind)
+    }
+
+    fn protected_bytes(&self) -> u64 {
+        self.logs.values().map(|log| log.protected_bytes).sum()
+    }
 }
 
 /// The quotas and logs of one volume.
@@ -123,6 +138,10 @@ impl Ledger {
         self.next_id += 1;
         self.quotas.insert(self.next_id, QuotaEntry { max_bytes, ..QuotaEntry::default() });
         self.next_id
+    }
+
+    pub fn mark_scraped(&mut self, quota: u64) {
+        self.quotas.entry(quota).and_modify(|quota| quota.is_scraped = true);
     }
 
     pub fn remove_quota(&mut self, quota: u64) {
@@ -272,7 +291,7 @@ impl Ledger {
         if bytes > limit || self.is_filled_by_others() {
             return Admission::Full;
         }
-        if self.log(key).map_or(0, |log| log.stored) + bytes > limit {
+        if self.log(key).map_or(0, |log| log.stored) + bytes > limit || self.must_yield(key, bytes) {
             return Admission::Evict;
         }
 
@@ -280,6 +299,20 @@ impl Ledger {
         self.update(key, |log| log.reserved = bytes);
         self.request_eviction(key.quota);
         if self.total(CLAIMED) <= self.physical_capacity() { Admission::Granted } else { Admission::Full }
+    }
+
+    /// Returns whether a backlog of scrapes must drop its own data for a write, because the space would
+    /// otherwise come from acknowledged data.
+    fn must_yield(&self, key: LogKey, bytes: u64) -> bool {
+        let is_scraped = self.quotas.get(&key.quota).is_some_and(|quota| quota.is_scraped);
+        let can_yield =
+            |log: &LogEntry| log.behind && log.stored.saturating_sub(log.protected_bytes) >= bytes;
+        let is_volume_full = self.total(CLAIMED) + bytes > self.capacity();
+
+        is_scraped
+            && is_volume_full
+            && self.log(key).is_some_and(can_yield)
+            && self.largest_quota(CLAIMED).is_some_and(|id| id != key.quota && self.is_protected(id))
     }
 
     /// Returns the log that must free space for a write to `quota`. When a level is over its budget, its
@@ -332,8 +365,11 @@ impl Ledger {
     pub fn needs_backpressure(&self, key: LogKey) -> bool {
         let Some(log) = self.log(key) else { return false };
         let max_bytes = self.quota_max(key.quota);
-        if !log.behind && log.buffered <= max_bytes.min(self.default_budget()) / EXEMPT_DIVISOR {
+        if self.keeps_up(key) {
             return false;
+        }
+        if is_nearly_full(log.usage().projected, self.share_beside_scrapes(key.quota)) {
+            return true;
         }
 
         let quota_is_nearly_full = is_nearly_full(self.quota_total(key.quota).projected, max_bytes);
@@ -347,10 +383,59 @@ impl Ledger {
             || volume_is_nearly_full && self.largest_quota(PROJECTED).is_some_and(|id| self.is_protected(id))
     }
 
-    /// Returns whether the largest log of `quota`, which would lose data first, has sources that can wait.
-    fn is_protected(&self, quota: u64) -> bool {
-        self.largest_log(quota, PROJECTED).and_then(|key| self.log(key)).is_some_and(|log| log.protected)
+    /// Like [`Ledger::needs_backpressure`], for a log that protects only some records.
+    pub fn rejects_protected(&self, key: LogKey, unwritten: u64) -> bool {
+        let protected = self.quotas.get(&key.quota).map_or(0, QuotaEntry::protected_bytes) + unwritten;
+        let displaces_protected = || {
+            is_nearly_full(self.total(PROJECTED), self.capacity())
+                && self.largest_quota(PROJECTED).is_some_and(|id| id != key.quota && self.is_protected(id))
+        };
+
+        protected > 0
+            && !self.keeps_up(key)
+            && (is_nearly_full(protected, self.protected_share(key.quota)) || displaces_protected())
     }
+
+    /// Returns whether the protected records of a log's quota are far beyond what backpressure allows. The share
+    /// of the volume does not count, because it shrinks through no fault of their senders.
+    pub fn has_excess_protected(&self, key: LogKey) -> bool {
+        self.quotas.get(&key.quota).is_some_and(|quota| {
+            let size = self.quota_max(key.quota).min(self.capacity());
+            quota.protected_bytes() > protected_part(quota, size).midpoint(size)
+        })
+    }
+
+    /// Returns the space for the protected records of a quota.
+    fn protected_share(&self, quota: u64) -> u64 {
+        let size = self.quota_share(quota, PROJECTED).min(self.share_beside_scrapes(quota));
+        self.quotas.get(&quota).map_or(size, |quota| protected_part(quota, size))
+    }
+
+    /// Returns the share of the volume that remains for a quota once the backlogs of scrapes have grown.
+    fn share_beside_scrapes(&self, quota: u64) -> u64 {
+        let others = self.quotas.iter().filter(|(id, other)| **id != quota && other.has_growing_backlog());
+        let demands = Vec::from_iter(others.map(|(id, _)| self.quota_max(*id)));
+
+        if demands.is_empty() { u64::MAX } else { fair_share(self.capacity(), demands) }
+    }
+
+    fn keeps_up(&self, key: LogKey) -> bool {
+        let exempt_bytes = self.quota_max(key.quota).min(self.default_budget()) / EXEMPT_DIVISOR;
+        self.log(key).is_none_or(|log| !log.behind && log.buffered <= exempt_bytes)
+    }
+
+    /// Returns whether the largest log of `quota`, which would lose data first, mostly has data whose sources
+    /// can wait.
+    fn is_protected(&self, quota: u64) -> bool {
+        let largest = self.largest_log(quota, PROJECTED).and_then(|key| self.log(key));
+        largest.is_some_and(|log| log.protected || log.protected_bytes > log.stored / 2)
+    }
+}
+
+/// Returns how much of `size` protected records may take. Even without scrapes, the segment that is being read
+/// must fit beside them, because nothing can be dropped from it.
+fn protected_part(quota: &QuotaEntry, size: u64) -> u64 {
+    if quota.is_scraped { size / 2 } else { size - size / crate::spool::MIN_SEGMENTS }
 }
 
 /// Backpressure starts at 90 %. The rest is for data that sources have already sent.

@@ -140,6 +140,11 @@ impl Quota {
         self.ledger().spare_bytes(self.id)
     }
 
+    /// Notes that the quota gets data whose source cannot wait.
+    pub fn mark_scraped(&self) {
+        self.ledger().mark_scraped(self.id);
+    }
+
     /// Adds a log in `directory` that already has `stored` bytes on disk.
     pub fn open_account(self: &Arc<Self>, directory: &Path, stored: u64) -> Arc<Account> {
         let eviction_requested = Arc::new(Notify::new());
@@ -179,9 +184,11 @@ impl Account {
         self.quota.ledger().reserve(self.key, bytes)
     }
 
-    /// Records the size of the log's files, and ends its reservation.
-    pub fn set_stored(&self, bytes: u64) {
-        self.quota.ledger().set_stored(self.key, bytes);
+    /// Records the size of the log's files and of the protected records in them, and ends its reservation.
+    pub fn set_stored(&self, bytes: u64, protected_bytes: u64) {
+        let mut ledger = self.quota.ledger();
+        ledger.set_stored(self.key, bytes);
+        ledger.update(self.key, |log| log.protected_bytes = protected_bytes);
     }
 
     /// Records the bytes that the log's queue has in memory, and whether the log has unread records.
@@ -200,6 +207,20 @@ impl Account {
         let mut ledger = self.quota.ledger();
         ledger.update(self.key, |log| log.buffered = buffered);
         ledger.needs_backpressure(self.key)
+    }
+
+    /// Like [`Account::needs_backpressure`], for a log that protects only some records. `unwritten` of its
+    /// `buffered` bytes are about to join those.
+    pub fn rejects_protected(&self, buffered: u64, unwritten: u64) -> bool {
+        let mut ledger = self.quota.ledger();
+        ledger.update(self.key, |log| log.buffered = buffered);
+        ledger.rejects_protected(self.key, unwritten)
+    }
+
+    /// Returns whether the protected records have exceeded their share, because their senders have other
+    /// queues that work.
+    pub fn has_excess_protected(&self) -> bool {
+        self.quota.ledger().has_excess_protected(self.key)
     }
 
     /// Returns whether the log must drop its oldest segment because another log needs the space.

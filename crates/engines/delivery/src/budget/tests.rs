@@ -52,7 +52,7 @@ impl SimulatedDisk {
     }
 
     fn log(&self, name: &str, quota: &Arc<Quota>) -> Writer {
-        let mut log = Log::open_shared(&self.root.path().join(name), quota, false).unwrap();
+        let mut log = Log::open_shared(&self.root.path().join(name), quota).unwrap();
         log.recover(&mut Losses::default()).unwrap();
         Writer { log, losses: Losses::default(), written: 0 }
     }

@@ -92,7 +92,7 @@ impl FileEntry {
                 records.position += u64::from(payload_bytes);
                 summary.add(&note);
 
-                are_all_from_comparison &= note.is_from_comparison();
+                are_all_from_comparison &= note.recovery == Recovery::Automatic;
                 is_any_retried |= note.is_retried_automatically();
             }
         }
@@ -145,11 +145,7 @@ pub fn fuzz<P: Payload>(queue: &Path) {
 
 fn parse_header(content: &[u8]) -> Option<(Note, u32)> {
     let (payload_bytes, note) = content.strip_prefix(&[HEADER_KIND])?.split_first_chunk()?;
-    let note: Note = serde_json::from_slice(note).ok()?;
-
-    // No payload has more rows, and greater numbers would overflow the sums of a summary.
-    let is_plausible = note.sources.values().all(|rows| *rows <= u64::from(u32::MAX));
-    is_plausible.then_some((note, u32::from_le_bytes(*payload_bytes)))
+    Some((Note::parse(note)?, u32::from_le_bytes(*payload_bytes)))
 }
 
 /// Appends to one file, which it creates with the first letter.
@@ -207,7 +203,7 @@ impl<P: Payload> LetterWriter<P> {
 
     /// Makes the written letters survive a power loss.
     pub fn sync(&self, directory: &Path) -> io::Result<()> {
-        files::open(&self.name.path(directory), OpenOptions::new().append(true))?.sync_data()?;
+        files::sync(&self.name.path(directory))?;
         files::sync_directory(directory)
     }
 }

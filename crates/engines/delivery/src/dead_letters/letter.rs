@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::payload::Payload;
 use crate::protocol::Protocol;
-use crate::response::{COMPARISON_REMARK, Response, without_remarks};
+use crate::response::{Meaning, Response};
 
 /// Stands for the sources or reasons beyond a limit.
 pub(super) const OTHER: &str = "(other)";
@@ -24,9 +24,13 @@ const COMPARED_WORDS: usize = 12;
 /// Loki accepts entries that are up to an hour behind their stream.
 const RETRY_PERIOD: Duration = Duration::from_secs(3600);
 
+/// Ends the reason of a letter with automatic retries in a note without `recovery`, as release 1.3.0 writes it.
+const RETRY_REMARK_OF_1_3: &str = " (only this data fails; the receiver accepts other data)";
+
 /// What sends a letter again.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Recovery {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Recovery {
     /// Only an operator's replay.
     #[default]
     Manual,
@@ -44,6 +48,9 @@ pub(crate) struct Letter<P> {
 /// Describes a rejected payload without its content or credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Note {
+    /// Automatic retries end after [`RETRY_PERIOD`].
+    #[serde(default)]
+    pub recovery: Recovery,
     /// The time of the rejection, in milliseconds since the epoch.
     pub time: i64,
     /// See [`Response::status`].
@@ -57,13 +64,17 @@ pub(crate) struct Note {
 impl<P: Payload> Letter<P> {
     /// Describes a payload that has just been rejected with `response`.
     pub fn new(protocol: &impl Protocol<Payload = P>, payload: P, response: &Response) -> Self {
-        let message = syntax::redact_urls(&response.message);
-        let reason = match message.strip_suffix(COMPARISON_REMARK) {
-            Some(cause) => cut(cause, MAX_REASON_BYTES) + COMPARISON_REMARK,
-            None => cut(&message, MAX_REASON_BYTES),
-        };
+        let message = cut(&syntax::redact_urls(&response.message), MAX_REASON_BYTES);
+        let remark =
+            response.remark.as_ref().map(|remark| cut(&syntax::redact_urls(remark), MAX_REASON_BYTES));
+        let reason = remark.map_or_else(|| message.clone(), |remark| format!("{message} ({remark})"));
 
         let note = Note {
+            recovery: if response.meaning == Meaning::FailsAlone {
+                Recovery::Automatic
+            } else {
+                Recovery::Manual
+            },
             time: now_millis(),
             status: response.status,
             reason,
@@ -82,6 +93,16 @@ impl<P: Payload> Letter<P> {
 }
 
 impl Note {
+    /// Reads a stored note, or returns `None` if it is corrupt.
+    pub(super) fn parse(json: &[u8]) -> Option<Self> {
+        let mut note: Self = serde_json::from_slice(json).ok()?;
+        if note.reason.ends_with(RETRY_REMARK_OF_1_3) {
+            note.recovery = Recovery::Automatic;
+        }
+
+        // No payload has more rows, and greater numbers would overflow the sums of a summary.
+        note.sources.values().all(|rows| *rows <= u64::from(u32::MAX)).then_some(note)
+    }
     /// Returns the rows of the payload.
     pub fn rows(&self) -> u64 {
         self.sources.values().sum()
@@ -89,14 +110,11 @@ impl Note {
 
     /// Returns whether only a comparison has set the payload aside, and recently so.
     pub fn is_retried_automatically(&self) -> bool {
-        is_retried_automatically(&self.reason, self.time)
+        self.recovery == Recovery::Automatic && is_within_retry_period(self.time)
     }
 
-    pub(super) fn is_from_comparison(&self) -> bool {
-        self.reason.ends_with(COMPARISON_REMARK)
-    }
-
-    pub(super) fn recovery(&self) -> Recovery {
+    /// Returns what sends the letter again from now on.
+    pub(super) fn current_recovery(&self) -> Recovery {
         if self.is_retried_automatically() { Recovery::Automatic } else { Recovery::Manual }
     }
 
@@ -118,7 +136,7 @@ impl Note {
 pub(super) fn is_same_reason(left: &str, right: &str) -> bool {
     let [left, right] = [left, right].map(|reason| {
         // Prometheus repeats its error in one line for each item.
-        let first_line = without_remarks(reason).lines().next().unwrap_or_default();
+        let first_line = reason.lines().next().and_then(|line| line.split(" (").next()).unwrap_or_default();
         let words = first_line.split([' ', ':', ',']).filter(|word| !word.is_empty());
         words.filter(|word| word.chars().all(char::is_alphabetic)).take(COMPARED_WORDS)
     });
@@ -137,9 +155,27 @@ fn cut(text: &str, max_bytes: usize) -> String {
     format!("{}…", &text[..text.floor_char_boundary(max_bytes)])
 }
 
-/// Returns whether a letter with this reason and time of rejection is still retried automatically.
-pub(super) fn is_retried_automatically(reason: &str, rejected_ms: i64) -> bool {
-    let is_recent = now_millis().saturating_sub(rejected_ms) < RETRY_PERIOD.as_millis() as i64;
+/// Returns whether a letter with this time of rejection is recent enough for automatic retries.
+pub(super) fn is_within_retry_period(rejected_ms: i64) -> bool {
+    now_millis().saturating_sub(rejected_ms) < RETRY_PERIOD.as_millis() as i64
+}
 
-    is_recent && reason.ends_with(COMPARISON_REMARK)
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn note_of_release_1_3_keeps_its_automatic_retries() {
+        let recovery = |reason: &str| {
+            let json =
+                format!(r#"{{"time":1,"status":500,"reason":"{reason}","tenant":null,"sources":{{"a":1}}}}"#);
+            Note::parse(json.as_bytes()).unwrap().recovery
+        };
+
+        assert_eq!(
+            recovery("status 500 (only this data fails; the receiver accepts other data)"),
+            Recovery::Automatic
+        );
+        assert_eq!(recovery("status 500: invalid temporality"), Recovery::Manual);
+    }
 }

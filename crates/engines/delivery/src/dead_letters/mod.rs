@@ -4,6 +4,7 @@
 //! `store` writes and limits the files, and `shards::replay` sends them. This module has the view that the
 //! API and the UI get, which contains no data and does no I/O.
 
+mod export;
 mod file;
 mod letter;
 mod registry;
@@ -19,6 +20,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
+pub use export::{LetterBatch, LetterExport};
 use file::FileEntry;
 pub(crate) use file::{FileNumber, LetterReader, StoredLetter};
 pub use file::{fuzz as fuzz_dead_letters, read_dead_letters};

@@ -16,6 +16,7 @@ use super::letter::{Letter, Recovery};
 use super::{DeadLetters, DropReason};
 use crate::budget::Quota;
 use crate::config::Config;
+use crate::config::SyncPolicy;
 use crate::files;
 use crate::payload::Payload;
 use crate::status::LogRateLimiter;
@@ -44,7 +45,8 @@ impl<P: Payload> DeadLetterStore<P> {
         let disk = config.buffer.disk.as_ref();
         let directory = Directory {
             path: disk.map(|disk| disk.directory.join(DIRECTORY)).unwrap_or_default(),
-            fsync: disk.is_some_and(|disk| disk.fsync),
+            fsync: disk.map_or(SyncPolicy::Never, |disk| disk.fsync),
+            is_unsynced: false,
             quota,
             state: state.clone(),
             next_number: None,
@@ -65,6 +67,23 @@ impl<P: Payload> DeadLetterStore<P> {
                 Ok(())
             })
             .await;
+    }
+
+    /// Stores the letters of another node. After an error, that node keeps all of them.
+    pub async fn adopt(&self, letters: Vec<Letter<P>>) -> io::Result<()> {
+        self.with_directory(move |directory| {
+            let limit = directory.limit();
+            letters.iter().try_for_each(|letter| directory.write(letter, limit))?;
+
+            directory.sync()?;
+            directory.enforce_limits(limit)
+        })
+        .await
+    }
+
+    /// Allows file operations again, for a stopped endpoint that has no successor.
+    pub fn reopen(&self) {
+        self.state.is_closed.store(false, Relaxed);
     }
 
     /// Finds the letters of an earlier process, and enforces the limits until it is aborted.
@@ -124,6 +143,11 @@ impl<P: Payload> DeadLetterStore<P> {
 
     /// Waits for the current file operation, and prevents further ones.
     pub async fn close(&self) {
+        if self.directory.try_lock().is_none_or(|directory| directory.is_unsynced) {
+            // The letters are written in any case.
+            drop(self.with_directory(Directory::sync).await);
+        }
+
         self.state.is_closed.store(true, Relaxed);
         if self.directory.try_lock().is_none() {
             drop(self.with_directory(|_| Ok(())).await);
@@ -150,7 +174,8 @@ impl<P: Payload> DeadLetterStore<P> {
 /// The files of a store. All methods block.
 struct Directory<P: Payload> {
     path: PathBuf,
-    fsync: bool,
+    fsync: SyncPolicy,
+    is_unsynced: bool,
     quota: Weak<Quota>,
     state: Arc<DeadLetters>,
     /// Unknown until the directory has been read.
@@ -205,12 +230,13 @@ impl<P: Payload> Directory<P> {
         }
 
         // The letters are written in any case, and the next write reports a lasting error.
-        drop(self.sync().and_then(|()| self.enforce_limits(limit)));
+        let synced = if self.fsync == SyncPolicy::Always { self.sync() } else { Ok(()) };
+        drop(synced.and_then(|()| self.enforce_limits(limit)));
     }
 
     fn write(&mut self, letter: &Letter<P>, limit: Option<u64>) -> io::Result<()> {
         let limit = limit.ok_or_else(|| io::Error::other("the endpoint has no disk queue"))?;
-        let recovery = letter.note.recovery();
+        let recovery = letter.note.current_recovery();
         let mut writer = self.take_writer(recovery, letter.note.time, limit)?;
 
         let encoded = writer.encode(letter)?;
@@ -234,6 +260,7 @@ impl<P: Payload> Directory<P> {
             entry.summary.add(&letter.note);
         });
         self.writers[recovery as usize] = Some(writer);
+        self.is_unsynced = self.fsync != SyncPolicy::Never;
         Ok(())
     }
 
@@ -256,8 +283,12 @@ impl<P: Payload> Directory<P> {
         Ok(LetterWriter::new(number, time))
     }
 
-    fn sync(&self) -> io::Result<()> {
-        self.writers.iter().flatten().filter(|_| self.fsync).try_for_each(|writer| writer.sync(&self.path))
+    fn sync(&mut self) -> io::Result<()> {
+        if self.is_unsynced {
+            self.writers.iter().flatten().try_for_each(|writer| writer.sync(&self.path))?;
+            self.is_unsynced = false;
+        }
+        Ok(())
     }
 
     /// Returns whether the file still exists.
@@ -275,7 +306,7 @@ impl<P: Payload> Directory<P> {
         Ok(true)
     }
 
-    /// Forgets the files that an operator has deleted, and enforces the limits.
+    /// Forgets the files that an operator has deleted, enforces the limits, and syncs new letters.
     fn check(&mut self) -> io::Result<()> {
         self.load()?;
 
@@ -286,7 +317,8 @@ impl<P: Payload> Directory<P> {
             }
         }
 
-        self.enforce_limits(self.limit())
+        self.enforce_limits(self.limit())?;
+        self.sync()
     }
 
     fn enforce_limits(&mut self, limit: Option<u64>) -> io::Result<()> {

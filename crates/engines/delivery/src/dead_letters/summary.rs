@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
-use super::letter::{Note, OTHER, is_retried_automatically, is_same_reason};
+use super::letter::{Note, OTHER, Recovery, is_same_reason, is_within_retry_period};
 
 /// Beyond this many groups, further sources are added up by reason. More would not fit on a screen.
 const MAX_SOURCE_GROUPS: usize = 50;
@@ -27,6 +27,9 @@ pub struct DeadLetterGroup {
     pub items: u64,
     /// The time of the last rejection, in milliseconds since the epoch.
     pub last_rejected_ms: i64,
+    /// Whether the endpoint retries them by itself for an hour after their rejection.
+    #[serde(default)]
+    pub has_automatic_retries: bool,
 }
 
 /// Amounts of dead letters by source and reason.
@@ -49,8 +52,9 @@ impl DeadLetterSummary {
     /// Returns the number of items in the groups that the endpoint still retries by itself.
     #[must_use]
     pub fn items_in_retry(&self) -> u64 {
-        let is_retried =
-            |group: &&DeadLetterGroup| is_retried_automatically(&group.reason, group.last_rejected_ms);
+        let is_retried = |group: &&DeadLetterGroup| {
+            group.has_automatic_retries && is_within_retry_period(group.last_rejected_ms)
+        };
 
         self.0.iter().filter(is_retried).map(|group| group.items).sum()
     }
@@ -130,6 +134,7 @@ fn groups_of(note: &Note) -> impl Iterator<Item = DeadLetterGroup> {
         reason: note.reason.clone(),
         items: *rows,
         last_rejected_ms: note.time,
+        has_automatic_retries: note.recovery == Recovery::Automatic,
     })
 }
 
@@ -158,9 +163,12 @@ mod tests {
     #[test]
     fn only_recent_letters_of_a_comparison_are_in_retry() {
         let mut summary = DeadLetterSummary::default();
-        let unexplained = format!("status 500{}", crate::response::COMPARISON_REMARK);
-        summary.add(&Note { time: i64::MAX, ..note("recent", &unexplained, 1) });
-        summary.add(&Note { time: 0, ..note("old", &unexplained, 2) });
+        summary.add(&Note {
+            time: i64::MAX,
+            recovery: Recovery::Automatic,
+            ..note("recent", "status 500", 1)
+        });
+        summary.add(&Note { time: 0, recovery: Recovery::Automatic, ..note("old", "status 500", 2) });
         summary.add(&Note { time: i64::MAX, ..note("invalid", "label too long", 4) });
 
         assert_eq!(summary.items_in_retry(), 1);

@@ -9,7 +9,6 @@ use super::*;
 use crate::budget::Quota;
 use crate::config::{BufferConfig, Config, DiskConfig, QueueConfig, WhenFull};
 use crate::files;
-use crate::response::COMPARISON_REMARK;
 use crate::testing::Rows;
 
 const QUOTA_BYTES: u64 = 1 << 20;
@@ -27,7 +26,11 @@ impl Fixture {
 
     /// Returns the store of a new process.
     fn store(&self) -> DeadLetterStore<Rows> {
-        let disk = DiskConfig { directory: self.directory.path().to_owned(), max_bytes: None, fsync: false };
+        let disk = DiskConfig {
+            directory: self.directory.path().to_owned(),
+            max_bytes: None,
+            fsync: crate::SyncPolicy::Never,
+        };
         let config = Config {
             name: "test".into(),
             url: "http://localhost".into(),
@@ -126,7 +129,7 @@ async fn only_recent_letters_of_a_comparison_are_in_the_files_for_automatic_retr
     let store = fixture.store();
 
     let mut all = letters(0..4);
-    all[1..].iter_mut().for_each(|letter| letter.note.reason = format!("status 500{COMPARISON_REMARK}"));
+    all[1..].iter_mut().for_each(|letter| letter.note.recovery = Recovery::Automatic);
     all[2].note.time -= 2 * 3600 * 1000;
     store.append(all).await;
 

@@ -5,6 +5,7 @@ mod reports;
 mod throughput;
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use crate::rate_limit::RateLimiter;
 use crate::sizing::Observation;
 use crate::spool::Log;
 use crate::status::Status;
+use model::SharedReceipts;
 use reports::HealthState;
 pub(crate) use reports::{SERVED_WINDOW, log};
 
@@ -61,6 +63,8 @@ pub struct Endpoint<P: Payload> {
     pub(crate) dead_letter_store: DeadLetterStore<P>,
     /// The disk budget of the log, while the log is open.
     account: Weak<Account>,
+    /// See [`Endpoint::reserve_share_of_scrapes`].
+    has_scrapes: AtomicBool,
     /// The span of the owning component, because logging can occur in the tasks of other components.
     pub(crate) span: tracing::Span,
 }
@@ -94,6 +98,7 @@ impl<P: Payload> Endpoint<P> {
             dead_letter_store: DeadLetterStore::new(&config, quota),
             config,
             account: log.map_or_else(Weak::new, |log| Arc::downgrade(&log.account)),
+            has_scrapes: AtomicBool::new(false),
             span: tracing::Span::current(),
         }
     }
@@ -119,7 +124,7 @@ impl<P: Payload> Endpoint<P> {
         let wake = std::mem::take(&mut queue.wake);
         drop(queue);
 
-        ready_to_ack.iter().for_each(P::acknowledge);
+        ready_to_ack.iter().for_each(SharedReceipts::acknowledge);
         if wake.all_lanes {
             self.lanes.iter().for_each(Notify::notify_one);
         } else if let Some(lane) = wake.lane {
@@ -142,10 +147,10 @@ impl<P: Payload> Endpoint<P> {
     /// accepted.
     pub fn enqueue(&self, payload: P) -> bool {
         let rows = payload.rows();
-        let unacknowledged = P::NEEDS_ACK.then(|| payload.clone());
+        let receipts = payload.receipts().clone();
         let Err(reason) = self.try_enqueue(payload) else { return true };
 
-        self.count_rejected_payload(rows, unacknowledged, reason);
+        self.count_rejected_payload(rows, &receipts, reason);
         false
     }
 
@@ -159,22 +164,29 @@ impl<P: Payload> Endpoint<P> {
         for (payload, result) in payloads.into_iter().zip(results) {
             match result {
                 Ok(()) => self.activity.lock().rows_in += payload.rows() as f64,
-                Err(reason) => self.count_rejected_payload(payload.rows(), Some(payload), reason),
+                Err(reason) => self.count_rejected_payload(payload.rows(), payload.receipts(), reason),
             }
         }
     }
 
     /// Counts a payload that the queue did not accept, and notifies the senders that wait for it.
-    fn count_rejected_payload(&self, rows: usize, unacknowledged: Option<P>, reason: EnqueueError) {
+    fn count_rejected_payload(&self, rows: usize, receipts: &SharedReceipts, reason: EnqueueError) {
         self.counters.rejected_payloads.inc();
         self.counters.rejected.inc_by(rows as u64);
 
         if reason == EnqueueError::Full {
             self.report_overflow(rows as u64, None);
-            if let Some(payload) = unacknowledged {
-                payload.reject(&Rejection { status: 503, message: "the queue is full".into() });
-                payload.acknowledge();
-            }
+            receipts.reject(&Rejection::overflow("the queue is full"));
+            receipts.acknowledge();
+        }
+    }
+
+    /// Notes that the endpoint gets data whose source cannot wait, so that protected data leaves half of the
+    /// disk to it.
+    pub fn reserve_share_of_scrapes(&self) {
+        if !self.has_scrapes.load(Ordering::Relaxed) {
+            self.has_scrapes.store(true, Ordering::Relaxed);
+            self.quota().inspect(|quota| quota.mark_scraped());
         }
     }
 
@@ -258,10 +270,15 @@ impl<P: Payload> Endpoint<P> {
     /// Returns whether sources should wait because the oldest data on disk will soon be dropped. Data in
     /// memory counts, because a burst arrives faster than it is written.
     fn must_wait_for_disk(&self) -> bool {
-        let account = self.account.upgrade().filter(|_| self.config.when_full != WhenFull::DropOldest);
-        account.is_some_and(|account| {
-            account.needs_backpressure(self.with_queue(|queue| queue.usage().bytes) as u64)
-        })
+        let Some(account) = self.account.upgrade() else { return false };
+        let buffered = self.with_queue(|queue| queue.usage().bytes) as u64;
+
+        if self.config.when_full == WhenFull::DropOldest {
+            let unwritten = self.with_queue(|queue| queue.unwritten_protected_bytes()) as u64;
+            account.rejects_protected(buffered, unwritten)
+        } else {
+            account.needs_backpressure(buffered)
+        }
     }
 
     /// Returns the disk quota of the endpoint, while the log is open.
@@ -291,10 +308,6 @@ impl<P: Payload> QueueControl for Endpoint<P> {
             false if self.config.when_full == WhenFull::StopAll => Capacity::Blocked,
             false => Capacity::Full,
         }
-    }
-
-    fn is_durable(&self) -> bool {
-        self.with_queue(|queue| queue.has_disk())
     }
 
     fn pause(&self, source: u64) {

@@ -224,13 +224,17 @@ impl<P: Payload> Endpoint<P> {
 
     /// Reports a request of which `lost` rows count as failed.
     pub(crate) fn report_loss(&self, event: &str, lost: usize, scope: LossScope, error: &ClassifiedError) {
-        let unconfirmed = if let LossScope::Rows { unconfirmed } = scope { unconfirmed } else { 0 };
+        let (unconfirmed, suspected) = match scope {
+            LossScope::Rows { unconfirmed } => (unconfirmed, 0),
+            LossScope::NewSeries { unconfirmed } => (unconfirmed, unconfirmed),
+            LossScope::Request | LossScope::Endpoint => (0, 0),
+        };
         self.counters.unconfirmed.inc_by(unconfirmed as u64);
 
         let mut health = self.health.lock();
         health.rejections.record_rejection(Failure::new(None, error.clone()), scope, Instant::now());
         if scope != LossScope::Endpoint {
-            health.rejected_share.record_rejected(lost - unconfirmed, unconfirmed, error, Instant::now());
+            health.rejected_share.record_rejected(lost - unconfirmed, suspected, error, Instant::now());
         }
 
         health.unlogged_lost += lost;
@@ -289,7 +293,7 @@ impl<P: Payload> Endpoint<P> {
 
     /// Reports a disk error.
     pub(crate) fn report_disk_error(&self, error: &io::Error) {
-        self.with_queue(|queue| queue.set_disk(Disk::Failing));
+        self.update_queue(|queue| queue.set_disk(Disk::Failing));
         self.counters.disk_errors.inc();
 
         let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);

@@ -59,8 +59,8 @@ impl<P: Payload> Queue<P> {
                 }
             }
 
-            if P::NEEDS_ACK && !write.payload.awaits_response() {
-                self.ready_to_ack.push(write.payload);
+            if write.payload.receipts().is_tracked() && !write.payload.awaits_response() {
+                self.ready_to_ack.push(write.payload.receipts().clone());
             }
         }
     }

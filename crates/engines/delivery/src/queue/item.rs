@@ -26,6 +26,8 @@ pub(super) struct Item<P: Payload> {
     pub spill_at: Instant,
     /// When to send it, even if the request does not fill.
     pub due: Instant,
+    /// The rows that its lane needs in order to be sent earlier; see [`Payload::batch_target`].
+    pub min_rows: usize,
     /// The rows that are resolved. A large batch needs several requests.
     pub resolved: RangeSet,
     /// Whether any rows were resolved as [`Resolution::Moved`].

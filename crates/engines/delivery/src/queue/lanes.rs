@@ -21,6 +21,8 @@ pub(crate) struct Lane<P: Payload> {
     pub(super) items: VecDeque<Item<P>>,
     /// The unacknowledged weight, which is usually rows; see [`Payload::weight`].
     pub rows: usize,
+    /// The rows of its items, including those that are resolved.
+    row_count: usize,
     pub(super) mode: LaneMode,
     /// Whether its shard is working on a request.
     is_sending: bool,
@@ -35,6 +37,7 @@ impl<P: Payload> Lane<P> {
         Self {
             items: VecDeque::new(),
             rows: 0,
+            row_count: 0,
             mode: LaneMode::Unproven,
             is_sending: false,
             written: 0,
@@ -51,10 +54,17 @@ impl<P: Payload> Lane<P> {
             first.due = first.due.min(item.due);
         }
 
-        let rows_before = self.rows;
+        let was_full = self.is_full(ready_rows);
         self.rows += item.unsent_weight();
+        self.row_count += item.payload.rows();
         self.items.push_back(item);
-        is_due_earlier || rows_before < ready_rows && self.rows >= ready_rows
+
+        is_due_earlier || !was_full && self.is_full(ready_rows)
+    }
+
+    /// Returns whether the lane fills a request.
+    pub(super) fn is_full(&self, ready_rows: usize) -> bool {
+        self.rows >= ready_rows && self.items.front().is_some_and(|first| self.row_count >= first.min_rows)
     }
 
     /// Returns the first unresolved rows `within` these positions.
@@ -191,10 +201,26 @@ impl<P: Payload> Lanes<P> {
 
         let behind_mixed_source = || self.index_of(P::MIXED_SOURCE?);
         self.index_of(payload.source()).or_else(behind_mixed_source).unwrap_or_else(|| {
+            if payload.is_independent() {
+                return self.lane_to_fill();
+            }
+
             // Affinities are hashes, but some have sequential low bits. Fibonacci hashing spreads them.
             let spread = payload.affinity().wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
             (spread as usize) % self.lanes.len()
         })
+    }
+
+    /// Returns the lane that is collecting a request, or else an idle one, or else the shortest. Requests thus
+    /// fill one after the other, and no data waits for a busy shard while another is idle.
+    fn lane_to_fill(&self) -> usize {
+        let ready_rows = self.ready_rows();
+        let rank = |lane: &Lane<P>| match lane.is_sending || lane.is_full(ready_rows) {
+            false => (false, usize::from(lane.items.is_empty())),
+            true => (true, lane.rows),
+        };
+
+        self.lanes.iter().enumerate().min_by_key(|(_, lane)| rank(lane)).map_or(0, |(index, _)| index)
     }
 
     /// Returns the lane whose rows `shard` sends: that of its part, or else its own.
@@ -305,6 +331,7 @@ impl<P: Payload> Lanes<P> {
         }
 
         lane.written -= usize::from(index < lane.written);
+        lane.row_count -= item.payload.rows();
         self.footprint -= item.footprint;
         lane.items.remove(index)
     }

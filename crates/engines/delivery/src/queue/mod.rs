@@ -43,6 +43,7 @@ use holds::{HeldTotals, Hold, Holds};
 use item::{Item, ItemId};
 pub(crate) use item::{Position, Resolution, Slice, Storage};
 use lanes::Lanes;
+use model::SharedReceipts;
 pub(crate) use release::{Coordination, EARLIEST_TIME, keep_oldest};
 pub use release::{HeldPushes, TenantBound};
 use schedule::Schedule;
@@ -141,11 +142,13 @@ pub(crate) struct Queue<P: Payload> {
     receiver: ReceiverState,
     backlog: DiskBacklog,
     disk: Disk,
+    /// Whether the spool's current work is overdue.
+    is_disk_slow: bool,
     spool: SpoolState,
     /// The acknowledged records, which the spool must take and pass to its log.
     pub acknowledged: Vec<u64>,
-    /// The payloads that the caller must take, and acknowledge after releasing the lock.
-    pub ready_to_ack: Vec<P>,
+    /// The receipts that the caller must take, and acknowledge after releasing the lock.
+    pub ready_to_ack: Vec<SharedReceipts>,
     /// The tasks that the caller must wake. It then resets this.
     pub wake: Wake,
 }
@@ -173,6 +176,7 @@ impl<P: Payload> Queue<P> {
             receiver: ReceiverState::Working,
             backlog: if limits.disk { DiskBacklog::Unread } else { DiskBacklog::Drained },
             disk: if limits.disk { Disk::Working } else { Disk::Absent },
+            is_disk_slow: false,
             spool: SpoolState::Active,
             acknowledged: Vec::new(),
             ready_to_ack: Vec::new(),
@@ -192,6 +196,11 @@ impl<P: Payload> Queue<P> {
         let mut item = self.new_item(payload, now);
         if self.acquired.remove(&item.payload.source()) {
             item.due = item.due.min(now + FIRST_BATCH_DEADLINE);
+        }
+
+        // Without a prompt write, only its delivery can acknowledge it.
+        if item.payload.awaits_write() && (self.disk != Disk::Working || self.is_disk_slow) {
+            item.due = now;
         }
 
         let follows_backlog = match self.limits.order {
@@ -250,6 +259,32 @@ impl<P: Payload> Queue<P> {
         if self.has_disk() {
             self.disk = disk;
         }
+        if disk == Disk::Failing {
+            self.hasten_awaited();
+        }
+    }
+
+    /// Records whether the spool's current work is overdue.
+    pub fn set_disk_slow(&mut self, is_slow: bool) {
+        self.is_disk_slow = is_slow;
+        if is_slow {
+            self.hasten_awaited();
+        }
+    }
+
+    /// Sends the queued data now if a sender waits for a write that is not going to be prompt.
+    fn hasten_awaited(&mut self) {
+        let unwritten = self.lanes.iter().flat_map(|lane| lane.unwritten());
+        if unwritten.chain(self.holds.unwritten()).any(|item| item.payload.awaits_write()) {
+            self.flush();
+            self.holds.items_mut().for_each(|item| item.due = item.queued_at);
+        }
+    }
+
+    /// Returns the memory of the protected payloads that are about to be written.
+    pub fn unwritten_protected_bytes(&self) -> usize {
+        let unwritten = self.lanes.iter().flat_map(|lane| lane.unwritten()).chain(&self.back);
+        unwritten.filter(|item| item.payload.is_protected()).map(|item| item.bytes).sum()
     }
 
     /// Creates the item for a new batch and adds it to the pending counts.
@@ -257,6 +292,7 @@ impl<P: Payload> Queue<P> {
         self.has_tenants |= !payload.partition().is_empty();
         let counts = payload.counts();
         let bytes = payload.bytes();
+        let target = payload.batch_target();
         self.pending += counts;
         self.pending_rows += payload.rows();
         self.pending_bytes += bytes;
@@ -269,7 +305,8 @@ impl<P: Payload> Queue<P> {
             origin: Origin::Backlog,
             queued_at: now,
             spill_at: self.schedule.next_spill(&self.limits, now),
-            due: now + self.limits.deadline,
+            due: now + self.limits.deadline.max(target.timeout),
+            min_rows: target.items,
             resolved: RangeSet::default(),
             has_moved_rows: false,
             bytes,
@@ -411,7 +448,8 @@ impl<P: Payload> Queue<P> {
     /// Adds an item to its lane, unless its source is held.
     fn push_to_front(&mut self, mut item: Item<P>) {
         let ends_grace = self.schedule.has_grace() && !item.payload.is_retained_by_sources();
-        let changes_next_write = item.record.is_none() && (self.spool == SpoolState::Sleeping || ends_grace);
+        let is_earlier = self.spool == SpoolState::Sleeping || ends_grace || item.payload.awaits_write();
+        let changes_next_write = item.record.is_none() && is_earlier;
         if changes_next_write {
             self.wake_spool();
         }

@@ -22,6 +22,8 @@ pub(super) struct Schedule {
     flush_below: u64,
     /// Items below this order have no grace period, because they were flushed or precede an item without one.
     no_grace_below: u64,
+    /// Items below this order are written at once, because a sender waits for the last of them.
+    write_below: u64,
     /// When the newest batch is to be written to disk.
     spill_at: Option<Instant>,
 }
@@ -31,6 +33,9 @@ impl Schedule {
     pub fn assign_order<P: Payload>(&mut self, item: &mut Item<P>) {
         item.order = self.next_order;
         self.next_order += 1;
+        if item.record.is_none() && item.payload.awaits_write() {
+            self.write_below = self.next_order;
+        }
         if !item.payload.is_retained_by_sources() {
             self.no_grace_below = self.next_order;
         }
@@ -45,6 +50,10 @@ impl Schedule {
 
     /// Returns when an item is due to be written, including its grace period.
     pub fn spill_time<P: Payload>(&self, item: &Item<P>, limits: &Limits) -> Instant {
+        if item.order < self.write_below {
+            return item.queued_at;
+        }
+
         let has_grace = limits.deadline <= MAX_GRACE && item.order >= self.no_grace_below;
         if has_grace { item.spill_at + limits.deadline } else { item.spill_at }
     }

@@ -35,11 +35,12 @@ impl<P: Payload> Queue<P> {
         }
 
         let ready_rows = self.lanes.ready_rows();
-        let is_large = first.payload.weight() > ready_rows.saturating_mul(LARGE_PAYLOAD_REQUESTS);
+        let is_large =
+            first.min_rows == 0 && first.payload.weight() > ready_rows.saturating_mul(LARGE_PAYLOAD_REQUESTS);
         let is_draining = self.intake != Intake::Open || self.backlog.has_records();
 
         let is_due = self.schedule.is_due(first, now) || is_draining || is_large;
-        if is_due || lane.rows >= ready_rows { Step::Send } else { Step::Wait(Some(first.due)) }
+        if is_due || lane.is_full(ready_rows) { Step::Send } else { Step::Wait(Some(first.due)) }
     }
 
     /// Returns false after a halt, and while resharding waits for a moment without requests in flight.
@@ -71,8 +72,8 @@ impl<P: Payload> Queue<P> {
             self.acknowledged.extend(item.record);
 
             // Moved rows are only in the memory of a partition, so a crash could still lose them.
-            if P::NEEDS_ACK && !item.has_moved_rows {
-                self.ready_to_ack.push(item.payload);
+            if item.payload.receipts().is_tracked() && !item.has_moved_rows {
+                self.ready_to_ack.push(item.payload.receipts().clone());
             }
         }
 

@@ -1,20 +1,23 @@
 //! The classification of a receiver's response. Protocols classify; `shards` decides what follows.
 //!
-//! [`classify`] covers what all HTTP receivers have in common.
+//! [`Response::parse`] covers what all HTTP receivers have in common. It reads the receiver's text once.
 
 mod quotes;
 #[cfg(test)]
 mod tests;
 mod texts;
+mod wording;
 
+use std::borrow::Cow;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use error_kind::{ClassifiedError, ErrorKind};
 
 use crate::payload::Payload;
 pub(crate) use quotes::without_data;
-pub(crate) use texts::is_tenant_limit;
-pub use texts::{classify, is_web_page, is_wrong_setting, is_wrong_url};
+pub use texts::Meaning;
+pub use wording::wording;
 
 /// The result of one attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -29,6 +32,16 @@ pub struct Response {
     pub message: String,
     /// The kind of that cause.
     pub error_kind: ErrorKind,
+    /// Advice or context that follows the message when it is displayed.
+    pub remark: Option<Cow<'static, str>>,
+    /// What the receiver's text means.
+    pub meaning: Meaning,
+    /// Whether that text is about the time of the data.
+    is_about_time: bool,
+    /// The most rows per request, if that text states them.
+    max_rows: Option<usize>,
+    /// Equal for texts that differ only in what varies between any two requests.
+    cause: u64,
 }
 
 /// What happened to the data of a request.
@@ -85,8 +98,53 @@ impl RejectedRows {
 impl Response {
     /// A response without a requested delay.
     #[must_use]
-    pub const fn new(outcome: Outcome, status: u16, message: String) -> Self {
-        Self { outcome, status, retry_after: None, message, error_kind: ErrorKind::Other }
+    pub fn new(outcome: Outcome, status: u16, message: String) -> Self {
+        Self {
+            outcome,
+            status,
+            retry_after: None,
+            cause: hash_cause(&message),
+            message,
+            error_kind: ErrorKind::Other,
+            remark: None,
+            meaning: Meaning::Unknown,
+            is_about_time: false,
+            max_rows: None,
+        }
+    }
+
+    /// Classifies a response by its HTTP status and the beginning of its text.
+    #[must_use]
+    pub fn parse(status: u16, text: &str) -> Self {
+        let text = texts::ReceiverText::new(text);
+        let meaning = text.meaning(status);
+        let outcome = text.outcome(status, meaning);
+
+        let shown = if meaning == Meaning::WebPage { "a web page" } else { text.raw };
+        let message = match (outcome, shown) {
+            (Outcome::Accepted, _) => String::new(),
+            (_, "") => format!("status {status}"),
+            _ => format!("status {status}: {shown}"),
+        };
+
+        Self {
+            meaning,
+            is_about_time: text.is_about_time(),
+            max_rows: text.max_rows(),
+            cause: hash_cause(&text.wording),
+            error_kind: ErrorKind::of_status(status),
+            message,
+            ..Self::new(outcome, status, String::new())
+        }
+    }
+
+    /// Returns the message with its remark.
+    #[must_use]
+    pub fn error(&self) -> ClassifiedError {
+        match &self.remark {
+            Some(remark) => self.error_kind.error(format!("{} ({remark})", self.message)),
+            None => self.error_kind.error(&self.message),
+        }
     }
 
     /// The connection failed, or the request timed out.
@@ -98,7 +156,7 @@ impl Response {
 
     /// The request could not be built.
     #[must_use]
-    pub const fn unsendable(message: String) -> Self {
+    pub fn unsendable(message: String) -> Self {
         Self::new(Outcome::Unsendable, 500, message)
     }
 
@@ -119,7 +177,7 @@ impl Response {
 
     /// Whether receivers and firewalls are known to fail in this way for the data of one request.
     pub(crate) fn may_be_caused_by_data(&self) -> bool {
-        self.may_be_caused_by_size() && !(self.status == 500 && texts::is_outage(&self.message))
+        self.may_be_caused_by_size() && self.meaning != Meaning::Outage
     }
 
     /// Whether a smaller request may succeed. That includes the timeouts and broken connections within a
@@ -130,17 +188,18 @@ impl Response {
         (is_reset || matches!(self.status, 400 | 403 | 409 | 422 | 500)) && self.retry_after.is_none()
     }
 
-    /// Returns a failure as a rejection, without a final remark such as "(the samples are kept…)".
+    /// Returns a failure as a rejection, because only its data fails.
     pub(crate) fn to_rejection(&self) -> Self {
-        let cause = self.message.rsplit_once(" (the ").map_or(&*self.message, |(cause, _)| cause);
-        let message = format!("{cause}{COMPARISON_REMARK}");
-
-        Self::new(Outcome::Rejected, self.status, message)
+        Self {
+            meaning: Meaning::FailsAlone,
+            remark: Some("only this data fails; the receiver accepts other data".into()),
+            ..Self::new(Outcome::Rejected, self.status, self.message.clone())
+        }
     }
 
     /// Returns the reported cause, with the tenant of the `payload` that it concerns.
     pub(crate) fn describe(&self, payload: &impl Payload) -> ClassifiedError {
-        let error = self.error_kind.error(&self.message);
+        let error = self.error();
         match payload.tenant() {
             Some(tenant) => error.context(format_args!("tenant {tenant:?}")),
             None => error,
@@ -149,18 +208,18 @@ impl Response {
 
     /// Whether a rejection is about the time of the data.
     #[must_use]
-    pub fn is_about_time(&self) -> bool {
-        texts::is_about_time(without_remarks(&self.message))
+    pub const fn is_about_time(&self) -> bool {
+        self.is_about_time
     }
 
     /// Returns the most rows per request, if an error about the size states them.
-    pub(crate) fn max_rows(&self) -> Option<usize> {
-        texts::max_rows(&self.message)
+    pub(crate) const fn max_rows(&self) -> Option<usize> {
+        self.max_rows
     }
 
     /// Whether two responses differ only in what varies between any two requests.
-    pub(crate) fn has_same_cause(&self, other: &Self) -> bool {
-        self.status == other.status && stable_words(&self.message).eq(stable_words(&other.message))
+    pub(crate) const fn has_same_cause(&self, other: &Self) -> bool {
+        self.status == other.status && self.cause == other.cause
     }
 
     /// Whether a failure after `elapsed` is a timeout of the client, a proxy or the receiver.
@@ -175,24 +234,24 @@ impl Response {
     }
 }
 
-/// Ends the message of a failure that only a comparison has turned into a rejection. Stored dead letters are
-/// recognized by it, so it must not change.
-pub(crate) const COMPARISON_REMARK: &str = " (only this data fails; the receiver accepts other data)";
-
 /// A request that fails sooner than this has not timed out.
 const MIN_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Endings of the names of fields that hold an ID, which may consist of letters only.
 const ID_SUFFIXES: [&str; 4] = ["_id", "-id", "Id", "ID"];
 
-/// Returns a message up to its first remark in parentheses, which may quote the data.
-pub(crate) fn without_remarks(message: &str) -> &str {
-    message.split_once(" (").map_or(message, |(text, _)| text)
+fn hash_cause(text: &str) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    stable_words(text).for_each(|word| word.hash(&mut hasher));
+    hasher.finish()
 }
 
-/// Returns the words of a message, without IDs, numbers, times and remarks in parentheses.
-fn stable_words(message: &str) -> impl Iterator<Item = &str> {
-    let words = without_remarks(message).split(|c: char| !c.is_alphanumeric() && !"-_+/".contains(c));
+/// Returns the words of a text up to its first parenthesis, without IDs, numbers and times.
+fn stable_words(text: &str) -> impl Iterator<Item = &str> {
+    let words = text
+        .split_once(" (")
+        .map_or(text, |(before, _)| before)
+        .split(|c: char| !c.is_alphanumeric() && !"-_+/".contains(c));
 
     let mut follows_id_name = false;
     words.filter(|word| !word.is_empty()).filter(move |word| {

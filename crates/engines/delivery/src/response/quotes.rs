@@ -5,7 +5,7 @@ use serde_json::Value;
 /// The longest result. Receivers state the cause first.
 const MAX_BYTES: usize = 200;
 /// The fields in which JSON responses have their text.
-const MESSAGE_FIELDS: [&str; 3] = ["message", "error_message", "error"];
+pub(super) const MESSAGE_FIELDS: [&str; 3] = ["message", "error_message", "error"];
 /// Replaces what is left out.
 const OMISSION: char = '…';
 
@@ -32,7 +32,7 @@ pub(crate) fn without_data(message: &str) -> String {
 }
 
 /// Skips the rest of a quoted value or a label set, given its `opening` character.
-fn skip_enclosed(opening: char, rest: &mut impl Iterator<Item = char>) {
+pub(super) fn skip_enclosed(opening: char, rest: &mut impl Iterator<Item = char>) {
     let closing = if opening == '{' { '}' } else { opening };
 
     let mut depth = 1;
@@ -42,7 +42,9 @@ fn skip_enclosed(opening: char, rest: &mut impl Iterator<Item = char>) {
     {
         match next {
             '\\' => drop(rest.next()),
-            '"' if opening != '"' => is_in_value = !is_in_value,
+            // Between single quotes, only a label set has values in double quotes.
+            '{' if opening == '\'' => skip_enclosed('{', rest),
+            '"' if opening == '{' => is_in_value = !is_in_value,
             _ if is_in_value => {}
             _ if next == closing => depth -= 1,
             _ if next == opening => depth += 1,

@@ -1,6 +1,89 @@
 //! The classification of the responses of real receivers.
 
+use proptest::prelude::*;
+
 use super::*;
+
+fn classify(status: u16, text: &str) -> Outcome {
+    Response::parse(status, text).outcome
+}
+
+/// A phrase of each rule, and the characters that delimit data.
+const PHRASES: [&str; 22] = [
+    "user=1: ",
+    "connection refused",
+    "ingester",
+    "err-mimir-",
+    "out of order",
+    "message larger than max",
+    "too large",
+    "active stream limit exceeded",
+    "too many HA ",
+    "invalid temporality",
+    "missing route for",
+    "unexpected EOF",
+    "A maximum of 2 ",
+    "7 series were rejected from this request",
+    r#""num_data_points":3}]}"#,
+    "ingestion blocked",
+    "native histograms are disabled",
+    "'",
+    "\"",
+    "}",
+    "\\",
+    "\n",
+];
+
+/// The ways in which receivers quote a series. The value is escaped as by Go's `%q`.
+fn errors(metric: &str, name: &str, value: &str) -> [String; 7] {
+    let series = format!("{metric}{{{name}={value:?}}}");
+    [
+        format!("cannot store series {series}"),
+        format!("cannot store series: '{series}', sorry"),
+        format!("cannot store label {name:?} with value {value:?}"),
+        format!("user=1: err: out of order sample. series={series}"),
+        format!("entry for stream '{series}' has timestamp too old"),
+        serde_json::json!({"code": 3, "message": format!("cannot store {series}")}).to_string(),
+        serde_json::json!({"message": "cannot store", "labels": {name: value}}).to_string(),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn quoted_names_and_values_never_change_the_outcome(
+        status in prop::sample::select(&[260, 400, 409, 422, 429, 500, 529][..]),
+        metric in prop::sample::select(&["connections", "up"][..]),
+        name in prop::sample::select(&["user", "error", "message", "replica", "num_data_points"][..]),
+        phrases in prop::collection::vec(prop::sample::select(&PHRASES[..]), 0..4),
+    ) {
+        let decisions = |text: &String| {
+            let response = Response::parse(status, text);
+            (response.outcome, response.meaning, response.is_about_time(), response.max_rows(), response.cause)
+        };
+
+        for (quoting, neutral) in errors(metric, name, &phrases.join(" ")).iter().zip(&errors("a", "b", "c")) {
+            prop_assert_eq!(decisions(quoting), decisions(neutral), "{}", quoting);
+        }
+    }
+
+    #[test]
+    fn any_text_is_classified(status in 100..600_u16, text in r#"[{}\[\]"'\\:, a-zé]{0,40}"#) {
+        prop_assert_eq!(Response::parse(status, &text).status, status);
+    }
+}
+
+#[test]
+fn mimir_error_with_a_truncated_label_set_is_a_partial_write() {
+    let text = "received a series whose label value length exceeds the limit, series: 'up{a=\"bbb' \
+                (err-mimir-label-value-too-long)";
+    assert_eq!(classify(400, text), Outcome::Partial(RejectedRows::Unknown));
+}
+
+#[test]
+fn blocked_ingestion_in_loki_is_a_loss() {
+    let text = "ingestion blocked for user shop until '2027-01-01T00:00:00Z' with status code '260'";
+    assert_eq!(classify(260, text), Outcome::Partial(RejectedRows::Unknown));
+}
 
 #[test]
 fn only_data_rejections_are_final() {
@@ -22,7 +105,10 @@ fn proxy_and_wrong_path_responses_are_failures() {
     let query_api = r#"{"status":"error","errorType":"bad_data","error":"invalid parameter \"query\""}"#;
     assert_eq!(classify(400, query_api), Outcome::Failed);
     assert_eq!(classify(400, "proto: wrong wireType = 2 for field StartTimestampMs\n"), Outcome::Failed);
-    assert!(!is_wrong_url(400, "stream '{a=\"missing route for\"}' is too old"));
+    assert_ne!(
+        Response::parse(400, "stream '{a=\"missing route for\"}' is too old").meaning,
+        Meaning::WrongUrl
+    );
 }
 
 #[test]
@@ -51,6 +137,10 @@ fn per_row_limit_is_not_a_request_limit() {
 fn known_texts_make_a_500_a_rejection() {
     for text in [
         r#"invalid temporality and type combination for metric "calls""#,
+        "label name is empty",
+        r#"normalization for metric "." resulted in empty name"#,
+        "3 observations found in buckets, but the Count field is 2: histogram's observation count should equal",
+        "could not get aggregation temporality for calls as it has unsupported metric type Empty",
         "too old sample",
         r#"normalization for label name "." resulted in invalid name "_""#,
     ] {
@@ -118,7 +208,7 @@ fn limits_on_items_mean_too_large_and_state_the_limit() {
         ("A maximum of 200 points can be written in a single request.", 200),
         ("Maximum number of datapoints per request exceeded: 1000.", 1000),
     ] {
-        let response = Response::new(classify(400, text), 400, format!("status 400: {text}"));
+        let response = Response::parse(400, text);
 
         assert_eq!((response.outcome, response.max_rows()), (Outcome::TooLarge, Some(limit)));
     }
@@ -131,7 +221,7 @@ fn protobuf_message_of_60_bytes_is_no_web_page() {
 
 #[test]
 fn failure_of_replicas_ingesters_or_connections_is_not_caused_by_data() {
-    let failure = |text: &str| Response::new(classify(500, text), 500, format!("status 500: {text}"));
+    let failure = |text: &str| Response::parse(500, text);
 
     for text in [
         "at least 2 live replicas required, could only find 1 - unhealthy instances: 192.0.2.4:9095",

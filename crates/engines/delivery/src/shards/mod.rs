@@ -44,6 +44,7 @@ use crate::partitions::{Partitions, StartFn};
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
+use crate::response::Meaning;
 use crate::response::{Outcome, RejectedRows, Response};
 use crate::size_limit::LearnedSizeLimit;
 use crate::status::LossScope;
@@ -350,7 +351,11 @@ impl<R: Protocol> Shard<R> {
             RejectedRows::Exactly(_) => LossScope::Rows { unconfirmed: 0 },
             RejectedRows::Unknown => {
                 protocol.count_drop(&request.built.request, response);
-                LossScope::Rows { unconfirmed: rows.saturating_sub(1) }
+                let unconfirmed = rows.saturating_sub(1);
+                match response.meaning {
+                    Meaning::TenantLimit => LossScope::NewSeries { unconfirmed },
+                    _ => LossScope::Rows { unconfirmed },
+                }
             }
         };
 

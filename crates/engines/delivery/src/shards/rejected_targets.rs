@@ -17,7 +17,7 @@ struct Rejection {
     is_repeated: bool,
 }
 
-/// The targets of an endpoint by affinity. Each entry needs a rejected request within [`INCIDENT_WINDOW`].
+/// The targets of an endpoint by [`Payload::target`]. Each entry needs a rejected request within [`INCIDENT_WINDOW`].
 #[derive(Default)]
 pub(super) struct RejectedTargets(HashMap<u64, Rejection>);
 
@@ -25,15 +25,15 @@ impl RejectedTargets {
     /// Records the rejection of a request that begins with `scrape`, and has no other target.
     pub fn record(&mut self, scrape: &impl Payload, now: Instant) {
         let scrape_time = scrape.time();
-        let previous = self.0.get(&scrape.affinity());
+        let previous = self.0.get(&scrape.target());
         let is_repeated = previous.is_some_and(|last| last.is_repeated || last.scrape_time != scrape_time);
 
-        self.0.insert(scrape.affinity(), Rejection { at: now, scrape_time, is_repeated });
+        self.0.insert(scrape.target(), Rejection { at: now, scrape_time, is_repeated });
     }
 
     /// Returns whether several scrapes of the payload's target were rejected.
     pub fn contains(&self, payload: &impl Payload) -> bool {
-        !self.0.is_empty() && self.0.get(&payload.affinity()).is_some_and(|last| last.is_repeated)
+        !self.0.is_empty() && self.0.get(&payload.target()).is_some_and(|last| last.is_repeated)
     }
 
     /// Forgets the targets without a recent rejection.

@@ -84,11 +84,13 @@ impl<R: Protocol> Shard<R> {
 
     /// Returns whether a request has one source that is a single stream. A source of logs or OTLP has many.
     fn has_one_target(&self, request: &Request<R>) -> bool {
-        let target = request.first().affinity();
+        let first = request.first();
+        let (target, affinity) = (first.target(), first.affinity());
 
-        R::Payload::can_move(request.first().source())
-            && request.slices.iter().all(|slice| slice.payload.affinity() == target)
-            && self.context.protocol.streams(request.first()) == [(StreamId(target), request.first().rows())]
+        // The source of a push has many senders, unless the payload identifies its own.
+        (R::Payload::can_move(first.source()) || target != affinity)
+            && request.slices.iter().all(|slice| slice.payload.target() == target)
+            && self.context.protocol.streams(first) == [(StreamId(affinity), first.rows())]
     }
 
     /// Returns whether a request consists of targets that keep being rejected.
@@ -132,7 +134,7 @@ impl<R: Protocol> Shard<R> {
             }
 
             let event = "request is too large for the receiver; sending smaller requests";
-            self.context.main.warn(event, &response.message);
+            self.context.main.warn(event, &response.error().message);
             return self.replace(request);
         }
 
@@ -183,7 +185,10 @@ impl<R: Protocol> Shard<R> {
     /// Counts the rows of a request as failed, sets them aside if a correction can make them valid, and
     /// passes the status to senders that wait for it.
     pub(super) async fn give_up(&mut self, request: &Request<R>, response: &Response) -> AttemptResult {
-        let is_recoverable = !response.is_about_time() && !request.first().awaits_response();
+        // An error about time may concern only one of several senders, which all rely on their acknowledgment.
+        let may_have_valid = request.slices.len() > 1 && request.first().is_protected();
+        let is_recoverable =
+            (!response.is_about_time() || may_have_valid) && !request.first().awaits_response();
         let (event, scope) = match response.outcome {
             Outcome::Unsendable => ("failed to build a request; dropping its data", LossScope::Request),
             Outcome::Failed => ("retry limit reached; dropping the request", LossScope::Endpoint),

@@ -59,10 +59,11 @@ impl<R: Protocol> Request<R> {
         &self.slices[0].payload
     }
 
-    /// Passes a failure on to the senders that wait for its payloads.
+    /// Passes a failure on to the senders that wait for the receiver's response.
     pub fn reject(&self, status: u16, message: &str) {
-        let rejection = Rejection { status, message: message.into() };
-        self.slices.iter().for_each(|slice| slice.payload.reject(&rejection));
+        let rejection = Rejection::new(status, message);
+        let awaited = self.slices.iter().filter(|slice| slice.payload.awaits_response());
+        awaited.for_each(|slice| slice.payload.receipts().reject(&rejection));
     }
 
     /// Returns the position after its last row.

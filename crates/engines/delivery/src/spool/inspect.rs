@@ -137,8 +137,10 @@ impl Inspection {
 
             // Checksums cannot reveal a truncation at a record boundary or a deleted file.
             let end = next.map_or(checkpoint, |next| next.start);
+            // Eviction acknowledges the end of a segment whose protected records stay.
+            let is_evicted = acknowledged.contains(end.record.saturating_sub(1));
             let missing = end.rows.saturating_sub(segment.start.rows.saturating_add(rows));
-            if missing > 0 && acknowledged.watermark() < end.record && self.problem_count == problems_before {
+            if missing > 0 && !is_evicted && self.problem_count == problems_before {
                 self.report(&segment.path, segment.bytes, 0, Cause::Missing(missing));
             }
         }
@@ -217,7 +219,7 @@ mod tests {
 
     /// Opens a queue and appends one record of ten rows for each of `times` to a new file.
     fn append(directory: &Path, times: &[i64]) -> Log<Rows> {
-        let mut log = Log::open(directory, 1 << 20, false).unwrap();
+        let mut log = Log::open(directory, 1 << 20).unwrap();
         log.recover(&mut Losses::default()).unwrap();
         for &time in times {
             log.append(&[(&Rows { source: 1, time, rows: 10 }, false)], &mut Losses::default()).unwrap();

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::record::RecordReader;
 use crate::files::{self, File};
+use crate::payload::Payload;
 use crate::payload::{Codec, RecordHeader};
 use crate::records::Records;
 
@@ -41,6 +42,12 @@ pub(super) struct Segment<C: Codec> {
     pub is_deleted: bool,
     /// The rows after the cursor that are in memory, because they have overtaken the backlog.
     pub overtaker_rows: u64,
+    /// The rows that were dropped from the segment to make space, while its protected records stayed.
+    pub evicted_rows: u64,
+    /// The bytes of its protected records.
+    pub protected_bytes: u64,
+    /// Whether only its protected records remain.
+    pub is_thinned: bool,
     /// Whether records that no checkpoint covers are missing, so that their rows were never counted.
     pub has_uncounted_rows: bool,
     /// The size of the file when it was last scanned for corruption.
@@ -114,13 +121,24 @@ impl<C: Codec> Writer<C> {
         Ok(Self { file, codec })
     }
 
-    /// Encodes payloads as the records from `first` on. If they are not written, discard the writer.
-    pub fn encode<'a>(&mut self, first: u64, payloads: impl Iterator<Item = &'a C::Payload>) -> Vec<u8> {
+    /// Encodes payloads as the records from `first` on, and returns the bytes of the protected ones too. If
+    /// they are not written, discard the writer.
+    pub fn encode<'a>(
+        &mut self,
+        first: u64,
+        payloads: impl Iterator<Item = &'a C::Payload>,
+    ) -> (Vec<u8>, u64) {
         let mut records = Records::default();
+        let mut protected_bytes = 0;
+
         for (record, payload) in (first..).zip(payloads) {
+            let start = records.0.len();
             self.codec.write(record, payload, &mut records);
+            if payload.is_protected() {
+                protected_bytes += (records.0.len() - start) as u64;
+            }
         }
-        records.0
+        (records.0, protected_bytes)
     }
 
     /// Writes the encoded records. After an error, the file is truncated to `segment.bytes` and the writer
@@ -133,11 +151,6 @@ impl<C: Codec> Writer<C> {
             Err(_) => drop(self.file.set_len(segment.bytes)),
         }
         written
-    }
-
-    /// Syncs the written data to disk.
-    pub fn sync(&self) -> io::Result<()> {
-        self.file.sync_data()
     }
 }
 

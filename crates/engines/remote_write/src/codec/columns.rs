@@ -73,6 +73,12 @@ impl ColumnCodec {
 impl Codec for ColumnCodec {
     type Payload = QueuedBatch;
 
+    const HAS_PROTECTED_RECORDS: bool = true;
+
+    fn is_protected(content: &[u8]) -> bool {
+        super::is_protected(content)
+    }
+
     fn reader(&self) -> Self {
         Self { live: self.live.clone(), ..Self::default() }
     }

@@ -38,7 +38,7 @@ fn batch(layout: &Arc<Layout>, timestamp: i64) -> QueuedBatch {
 }
 
 fn open(directory: &Path, max_bytes: u64) -> Log<QueuedBatch> {
-    let mut log = Log::<QueuedBatch>::open(directory, max_bytes, true).unwrap();
+    let mut log = Log::<QueuedBatch>::open(directory, max_bytes).unwrap();
     log.recover(&mut Losses::default()).unwrap();
     log
 }
@@ -255,7 +255,7 @@ fn corrupt_chunk_loses_only_the_next_batch() {
 fn count_losses(count: i64, change: impl FnOnce(&mut Vec<u8>)) -> (u64, u64) {
     let directory = tempfile::tempdir().unwrap();
     let layout = layout("a", 10);
-    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, false).unwrap();
+    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA).unwrap();
     (0..count).for_each(|at| assert_eq!(append(&mut log, &batch(&layout, at), true), at as u64));
     log.save().unwrap();
     drop(log);
@@ -294,7 +294,7 @@ fn segment_truncated_by_crash_yields_complete_records() {
     let path = segments(&directory).pop().unwrap();
     let bytes = fs::read(&path).unwrap();
     fs::write(&path, &bytes[..bytes.len() - 7]).unwrap();
-    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, true).unwrap();
+    let mut log = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA).unwrap();
     let mut losses = Losses::default();
     log.recover(&mut losses).unwrap();
     assert_eq!(losses.corrupt_records, 1);
@@ -386,10 +386,10 @@ fn later_writes_do_not_depend_on_failed_write() {
 fn directory_lock_is_exclusive() {
     let directory = tempfile::tempdir().unwrap();
     let log = open(directory.path(), LARGE_QUOTA);
-    let error = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, true).err().unwrap();
+    let error = Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA).err().unwrap();
     assert_eq!(error.kind(), io::ErrorKind::ResourceBusy);
     drop(log);
-    assert!(Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA, true).is_ok());
+    assert!(Log::<QueuedBatch>::open(directory.path(), LARGE_QUOTA).is_ok());
 }
 
 #[test]

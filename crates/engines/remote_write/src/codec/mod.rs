@@ -16,6 +16,9 @@
 //! batch  9   as 8, with labels that are sent unchanged
 //! ```
 //!
+//! A negative arrival time marks a protected batch. It is the negated time, or -1 without one. Release 1.3.0
+//! reads it as a time long ago, which changes nothing that it sends.
+//!
 //! Numbers are little-endian. Data without families or details uses the original kinds 1 and 2, which remain
 //! readable. Columns are stored in byte planes (all first bytes, then all second bytes, and so on). Adjacent
 //! values tend to share exponents and trailing zeros, and snappy finds those repetitions only in this layout.
@@ -187,9 +190,17 @@ pub(crate) fn put_envelope(out: &mut Vec<u8>, envelope: &Envelope) {
             Labeling::Pending => BATCH_WITH_ENVELOPE,
             Labeling::Done => LABELED_BATCH,
         });
-        out.extend_from_slice(&envelope.arrival_time.unwrap_or(0).to_le_bytes());
+        let time = envelope.arrival_time.unwrap_or(0).max(0);
+        let time = if envelope.is_protected { -time.max(1) } else { time };
+        out.extend_from_slice(&time.to_le_bytes());
         put_text(out, envelope.tenant.as_deref().unwrap_or_default());
     }
+}
+
+/// Returns whether a record has a protected batch.
+pub(crate) fn is_protected(mut content: &[u8]) -> bool {
+    matches!(content.take_u8(), Ok(BATCH_WITH_ENVELOPE | LABELED_BATCH))
+        && content.take_u64_le().is_ok_and(|time| (time as i64) < 0)
 }
 
 fn read_envelope(input: &mut &[u8], kind: u8) -> Result<Envelope, MalformedRecord> {
@@ -201,7 +212,9 @@ fn read_envelope(input: &mut &[u8], kind: u8) -> Result<Envelope, MalformedRecor
     };
 
     let labeling = if kind == LABELED_BATCH { Labeling::Done } else { Labeling::Pending };
-    Ok(Envelope { tenant, arrival_time: (arrival_time != 0).then_some(arrival_time), labeling })
+    let is_protected = arrival_time < 0;
+    let arrival_time = (!matches!(arrival_time, 0 | -1)).then_some(arrival_time.saturating_abs());
+    Ok(Envelope { tenant, arrival_time, labeling, is_protected, ..Envelope::default() })
 }
 
 /// Appends the content of a batch's record; `chunks` are the numbers of its layout's chunks.

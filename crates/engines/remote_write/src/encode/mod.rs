@@ -24,6 +24,7 @@ mod wire;
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use model::{Batch, Chunk, Labels, MAX_CHUNK_SERIES, stale};
 
@@ -77,7 +78,7 @@ pub struct Content {
 impl Default for Content {
     /// The defaults of `prometheus.remote_write`.
     fn default() -> Self {
-        Self { exemplars: true, native_histograms: false }
+        Self { exemplars: true, native_histograms: true }
     }
 }
 
@@ -96,6 +97,8 @@ impl Content {
 pub struct Encoder {
     outgoing: OutgoingLabels,
     content: Content,
+    /// Whether native histograms are left out, although `content` has them.
+    omits_histograms: AtomicBool,
     message: Message,
     templates: TemplateCache,
     /// Smaller batches get no templates.
@@ -151,11 +154,17 @@ impl Encoder {
             outgoing,
             content,
             message,
+            omits_histograms: AtomicBool::new(false),
             templates: TemplateCache::default(),
             min_template_rows: 0,
             max_samples: max_samples.max(1),
             max_uncompressed: MAX_UNCOMPRESSED_BYTES,
         }
+    }
+
+    /// Sets whether further requests leave out native histograms, because the receiver rejects them.
+    pub(crate) fn omit_histograms(&self, is_omitted: bool) {
+        self.omits_histograms.store(is_omitted, Ordering::Relaxed);
     }
 
     /// Compresses consecutive small batches together instead of using templates. Version 2 needs no such

@@ -47,6 +47,8 @@ pub struct RowCounts {
     pub too_old: Tally,
     /// Histograms that the remote write version cannot represent.
     pub unsupported: usize,
+    /// Histograms that are left out because the receiver has them disabled.
+    pub omitted_histograms: usize,
     /// The latest timestamp that is sent, in milliseconds.
     pub latest: Option<i64>,
 }
@@ -57,6 +59,7 @@ impl AddAssign for RowCounts {
         self.dropped += other.dropped;
         self.too_old += other.too_old;
         self.unsupported += other.unsupported;
+        self.omitted_histograms += other.omitted_histograms;
         self.latest = self.latest.max(other.latest);
     }
 }

@@ -1,6 +1,7 @@
 //! Row-by-row encoding, for series without a template and for the details that templates omit.
 
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 
 use model::{CUSTOM_BUCKETS_SCHEMA, Exemplar, Histogram, SeriesRef};
 use proto::write::varint;
@@ -138,6 +139,10 @@ impl Encoder {
                 return None;
             }
             Some(_) if !self.content.native_histograms => return None,
+            Some(_) if self.omits_histograms.load(Ordering::Relaxed) => {
+                counts.omitted_histograms += 1;
+                return None;
+            }
             // Receivers of 1.0 reject whole requests that contain custom buckets, so these histograms are
             // omitted, as in Prometheus.
             Some(histogram) if histogram.schema == CUSTOM_BUCKETS_SCHEMA && self.message == Message::V1 => {

@@ -93,12 +93,12 @@ async fn send(sender: &Sender, families: &[Arc<Metadata>], tenant: Option<&str>)
             Outcome::Failed if response.status != 429 || config.queue.retry_on_http_429 => {
                 attempts = attempts.saturating_add(1);
                 metrics.metadata_retried.inc_by(families.len() as u64);
-                reporter.report_metadata_failure(&response.message, AfterFailure::Retry);
+                reporter.report_metadata_failure(&response.error().message, AfterFailure::Retry);
                 sleep(backoff.requested_or_next_delay(response.retry_after)).await;
             }
             Outcome::Renegotiated => {}
             Outcome::TooLarge if families.len() > 1 => return false,
-            _ => return record_failure(sender, families, &response.message),
+            _ => return record_failure(sender, families, &response.error().message),
         }
     }
 }

@@ -169,7 +169,7 @@ const COUNTERS: [(&str, &str); 24] = [
     ("collector_remote_write_isolated_samples_total", "Samples set aside as dead letters."),
     (
         "collector_remote_write_unsent_histograms_total",
-        "Native histograms dropped because send_native_histograms is false.",
+        "Native histograms dropped because send_native_histograms is false, or the receiver has them disabled.",
     ),
     (
         "collector_remote_write_tenant_fallback_samples_total",

@@ -74,7 +74,7 @@ async fn samples_histograms_and_exemplars_are_counted_separately() {
 async fn disabled_content_is_neither_sent_nor_counted() {
     let receiver = MockReceiver::default();
     let target = Target::new(1, 10);
-    let (delivery, registry) = start(config(|_| {}), &receiver);
+    let (delivery, registry) = start(config(|config| config.content.native_histograms = false), &receiver);
     delivery.consumer().consume(batch(&target, 0));
     assert_eq!(by_kind(&registry, "in_total"), [8.0, 0.0, 3.0]);
     assert_eq!(by_kind(&registry, "pending"), [8.0, 0.0, 3.0]);
@@ -93,7 +93,7 @@ async fn details_on_disk_survive_restart() {
             config.buffer.disk = Some(DiskConfig {
                 directory: directory.path().join("endpoint"),
                 max_bytes: Some(1 << 30),
-                fsync: false,
+                fsync: remote_write::SyncPolicy::Never,
             });
         })
     };
@@ -159,4 +159,18 @@ async fn batch_with_mismatched_details_is_dropped() {
     delivery.flush();
     receiver.wait_for_samples(8).await;
     assert_eq!(accepted_counts(&receiver), [8, 2, 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn receiver_without_native_histograms_gets_everything_else() {
+    let receiver = MockReceiver::with_script([MockResponse::Text(500, "native histograms are disabled\n")]);
+    let target = Target::new(1, 10);
+    let (delivery, registry) = start(config(|_| {}), &receiver);
+
+    for (scrape, histograms) in [(0, 0), (1, 0), (2, 2)] {
+        delivery.consumer().consume(batch(&target, scrape));
+        sleep(200 * SECOND).await;
+        assert_eq!(accepted_counts(&receiver)[..2], [8 * (scrape as usize + 1), histograms]);
+    }
+    assert_eq!(by_kind(&registry, "failed_total"), [0.0; 3]);
 }

@@ -32,7 +32,7 @@ fn segments(directory: &Path) -> Vec<PathBuf> {
     segments
 }
 
-fn unavailable_receiver() -> MockReceiver {
+pub fn unavailable_receiver() -> MockReceiver {
     let receiver = MockReceiver::default();
     receiver.set_default_response(MockResponse::Status(503));
     receiver
@@ -210,7 +210,7 @@ async fn long_outage_spills_to_disk_and_loses_nothing() {
     assert_eq!(delivery.shutdown(SECOND).await, DrainResult::default());
 }
 
-fn small_disk(directory: &Path) -> Config {
+pub fn small_disk(directory: &Path) -> Config {
     with_disk(directory, |config| {
         limit_memory(config);
         if let Some(disk) = &mut config.buffer.disk {
@@ -220,7 +220,7 @@ fn small_disk(directory: &Path) -> Config {
 }
 
 /// Returns an incompressible scrape, at eight bytes per sample.
-fn incompressible_batch(target: &Target, scrape: i64) -> Batch {
+pub fn incompressible_batch(target: &Target, scrape: i64) -> Batch {
     let mut batch = target.batch(scrape);
     let bits = |i: u64| (i + 1).wrapping_mul(scrape as u64 + 7).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 2;
     batch.values = (0..1000).map(|i| f64::from_bits(bits(i))).collect();

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
 
+mod acknowledgments;
 mod backlog;
 mod dead_letters;
 mod delivery;

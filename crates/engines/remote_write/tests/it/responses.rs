@@ -24,7 +24,11 @@ async fn non_final_responses_keep_samples_until_accepted() {
         let target = Target::new(1, 100);
         let directory = tempfile::tempdir().unwrap();
         receiver.set_default_response(response.clone());
-        let disk = DiskConfig { directory: directory.path().join("endpoint"), max_bytes: None, fsync: false };
+        let disk = DiskConfig {
+            directory: directory.path().join("endpoint"),
+            max_bytes: None,
+            fsync: remote_write::SyncPolicy::Never,
+        };
         let (delivery, registry) = start(config(|config| config.buffer.disk = Some(disk)), &receiver);
         for scrape in 0..10 {
             delivery.consumer().consume(target.batch(scrape));
@@ -153,7 +157,11 @@ async fn shutdown_is_immediate_when_receiver_is_down() {
     let target = Target::new(1, 10);
     let directory = tempfile::tempdir().unwrap();
     receiver.set_default_response(MockResponse::Status(503));
-    let disk = DiskConfig { directory: directory.path().join("endpoint"), max_bytes: None, fsync: false };
+    let disk = DiskConfig {
+        directory: directory.path().join("endpoint"),
+        max_bytes: None,
+        fsync: remote_write::SyncPolicy::Never,
+    };
     let (delivery, _) = start(config(|config| config.buffer.disk = Some(disk)), &receiver);
     delivery.consumer().consume(target.batch(0));
     delivery.flush();

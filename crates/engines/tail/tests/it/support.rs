@@ -42,10 +42,6 @@ impl QueueControl for MockSink {
     fn capacity(&self) -> Capacity {
         if self.0.lock().unwrap().is_full { Capacity::Full } else { Capacity::Available }
     }
-
-    fn is_durable(&self) -> bool {
-        true
-    }
 }
 
 impl MockSink {

@@ -105,7 +105,7 @@ impl Peers for MockPeers {
 
 /// Returns a stopped queue with these points.
 fn undelivered(directory: &Path, on_disk: &[i64], in_memory: &[i64]) -> Undelivered<Point> {
-    let mut log = Log::<Point>::open(directory, 1 << 20, false).unwrap();
+    let mut log = Log::<Point>::open(directory, 1 << 20).unwrap();
     for &time in on_disk {
         log.append(&[(&Point(time), false)], &mut Losses::default()).unwrap();
     }
@@ -183,7 +183,7 @@ async fn no_point_is_on_both_nodes_when_a_slow_link_runs_out_of_time() {
         let shipped = ship(undelivered, &peers, &Unchanged, started + grace_period).await;
         assert!(started.elapsed() + 4 * round_trip + Duration::from_secs(2) >= grace_period, "stopped early");
 
-        let mut log = Log::<Point>::open(directory.path(), 1 << 20, false).unwrap();
+        let mut log = Log::<Point>::open(directory.path(), 1 << 20).unwrap();
         log.recover(&mut Losses::default()).unwrap();
         let kept: Vec<i64> = log.read_remaining(usize::MAX).iter().map(|(_, point)| point.0).collect();
         let accepted: Vec<i64> = peers.accepted.lock().iter().map(|(_, time)| *time).collect();

@@ -227,9 +227,6 @@ impl<T: Transform> Consume<T::Signal> for TransformInput<T> {
         {
             visitor.gate(&BlockingTransform { admission, kind });
         }
-        if parts.peers.is_some_and(|peers| peers.forwards(kind)) {
-            visitor.route();
-        }
         if let Some(emitted_kind) = T::EMITS {
             // The input ends at this component, so only the capacity of the queues downstream matters.
             return visitor.gate(&stage.next.capacity(emitted_kind));

@@ -139,9 +139,6 @@ pub trait PeerInput<S: Signal>: Sync {
     /// [`Buffering::release`] of the one that it replaces.
     fn activate(&self, next: &Fanout<S>);
 
-    /// Returns whether input of this kind may currently go to another node.
-    fn forwards(&self, kind: S::Kind) -> bool;
-
     /// Sends buffered data to other nodes when the component stops. The senders have stopped by then, and the
     /// outputs still run. A last [`Buffering::release`] follows.
     fn hand_over(&self) -> BoxFuture<'_, ()>;

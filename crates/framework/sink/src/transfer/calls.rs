@@ -37,6 +37,22 @@ impl PeerCall for SendFrame {
     }
 }
 
+/// Passes dead letters to an endpoint, which responds when they are on disk. The `transfer` crate encodes them.
+pub(super) struct SendLetters {
+    pub component: String,
+    pub key: EndpointKey,
+}
+
+impl PeerCall for SendLetters {
+    const KIND: &str = "queue.letters";
+    type Request = Bytes;
+    type Response = ();
+
+    fn scope(&self) -> Option<String> {
+        Some(endpoint_scope(&self.component, self.key))
+    }
+}
+
 /// Returns the hash of an endpoint's settings. An endpoint without any has no handler.
 pub(super) struct GetSettings {
     pub component: String,

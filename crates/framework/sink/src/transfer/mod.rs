@@ -6,6 +6,7 @@ mod calls;
 mod comparison;
 mod impairment;
 mod lag;
+mod letters;
 mod no_endpoint;
 mod peers;
 mod probe;
@@ -27,6 +28,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 use transfer::{Adapter, NodeName, Peers as _, ReceiveError, Receiver, Reply, Unchanged};
 
+use self::calls::SendLetters;
 use crate::endpoint_key::{EndpointKey, TransferScope};
 use crate::writer::EXIT_DEADLINE;
 use calls::{GetSettings, ListEndpoints, SendFrame};
@@ -150,6 +152,13 @@ impl<P: Payload> Transfers<P> {
         let call = SendFrame { component: self.component.clone(), key };
         self.cluster.calls().serve_on(&call, &self.runtime, move |frame| receive(weak.clone(), key, frame));
 
+        let weak = Arc::downgrade(queue);
+        let call = SendLetters { component: self.component.clone(), key };
+        self.cluster.calls().serve_on(&call, &self.runtime, move |body| {
+            let queue = weak.upgrade().filter(|queue| queue.is_open());
+            async move { letters::receive(&*queue.ok_or("the endpoint has stopped")?, body).await }
+        });
+
         if let Some(settings) = adapter.settings() {
             let call = GetSettings { component: self.component.clone(), key };
             self.cluster.calls().serve(&call, move |()| std::future::ready(Ok(settings)));
@@ -238,7 +247,10 @@ impl<P: Payload> Transfer<P> {
         } else {
             delivery.shutdown_for_handover(SENDING_DEADLINE.min(available / 3)).await
         };
-        transfer.ship(&queue, undelivered, peers, until).await
+        let remaining = transfer.ship(&queue, undelivered, peers, until).await;
+
+        letters::ship(&queue, &transfer.peers(None), &*transfer.adapter, until).await;
+        remaining
     }
 
     /// Returns the state that shows whether the endpoint fails only on this node.

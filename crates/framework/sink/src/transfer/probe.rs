@@ -39,10 +39,10 @@ pub enum Reachability {
 impl From<Response> for Reachability {
     fn from(response: Response) -> Self {
         match response.status {
-            401 | 403 | 407 => Self::Denied(response.message),
-            0 | 300..=399 | 404 | 405 | 410 | 415 | 500.. => Self::Unreachable(response.message),
+            401 | 403 | 407 => Self::Denied(response.error().message),
+            0 | 300..=399 | 404 | 405 | 410 | 415 | 500.. => Self::Unreachable(response.error().message),
             // The response is a web page, or is about the URL.
-            200..=400 if response.outcome == Outcome::Failed => Self::Unreachable(response.message),
+            200..=400 if response.outcome == Outcome::Failed => Self::Unreachable(response.error().message),
             _ => Self::Reached,
         }
     }
@@ -200,7 +200,7 @@ impl<P: Payload> Registered<P> {
             Response::transport_error(ErrorKind::Timeout.error(message))
         });
 
-        let cause = response.error_kind.error(&response.message);
+        let cause = response.error();
         let kind = match (response.status, response.into()) {
             (429, _) => FailureKind::Throttled,
             (400.., Reachability::Reached) => FailureKind::Rejected,
@@ -288,7 +288,7 @@ mod tests {
     use super::*;
 
     fn is_reached(status: u16, text: &str) -> bool {
-        let response = Response::new(delivery::classify(status, text), status, text.to_owned());
+        let response = Response::parse(status, text);
         Reachability::from(response) == Reachability::Reached
     }
 

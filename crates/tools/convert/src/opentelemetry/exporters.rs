@@ -70,7 +70,6 @@ pub(super) fn remote_write(source: &Source, mut config: Section, output: &mut Ou
 
     let mut endpoint = endpoint::take(&mut config, source, &output.extensions, report);
     endpoint.insert("protobuf_message", config.take("protobuf_message"));
-    endpoint.put("send_native_histograms", Value::plain("true"));
 
     let mut writer = Section::from_pairs([("endpoint", Value::Map(endpoint))]);
     writer.insert("external_labels", config.take("external_labels"));

@@ -152,7 +152,6 @@ fn remote_write_exporter_gets_the_credentials_of_its_extension() {
 fn exporter_settings_are_converted() {
     for (exporter, settings, expected) in [
         ("prometheusremotewrite", "target_info: {enabled: false}", "include_target_info = false"),
-        ("prometheusremotewrite", "compression: snappy", "send_native_histograms = true"),
         (
             "prometheusremotewrite",
             "translation_strategy: UnderscoreEscapingWithoutSuffixes",

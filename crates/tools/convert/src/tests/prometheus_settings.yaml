@@ -64,7 +64,7 @@
     write_relabel_configs: [{target_label: a, replacement: b}]
     name: a
     send_exemplars: true
-    send_native_histograms: true
+    send_native_histograms: false
     round_robin_dns: true
     protobuf_message: io.prometheus.write.v2.Request
     failed_request_logging: true

@@ -9,10 +9,10 @@ use component::{BuildError, Component, Context, Fanout, MetricsReceiver, NoExpor
 use http::Response;
 use http::request::Parts;
 use loadtest::receiver::{decompress, wire};
+use model::Receipt;
 use model::flow::{Consume as _, Downstream as _, Samples};
 use model::{Batch, LayoutBuilder};
 use parking_lot::Mutex;
-use prometheus_components::remote_write::PendingPushes;
 use rig::chaos::NodeNumber;
 use syntax::Block;
 use tokio::time::sleep;
@@ -57,7 +57,6 @@ pub struct Stored {
 struct Entrance {
     uplink: Arc<Uplink>,
     next: Arc<Fanout<Samples>>,
-    pending: Arc<PendingPushes>,
 }
 
 /// The state of the senders and the database.
@@ -93,15 +92,22 @@ impl Pushes {
             sleep(sender.interval).await;
             let Some(entrance) = self.choose(hash((seed, sender.name, now_ms()))) else { continue };
 
+            let (stored, is_stored) = tokio::sync::oneshot::channel();
+            let receipt = match sender.protocol {
+                Protocol::RemoteWrite => Receipt::awaited(move |is_safe, _| _ = stored.send(is_safe)),
+                Protocol::Otlp => Receipt::default(),
+            };
             for (instance, layout) in (0..).zip(&layouts) {
                 let (source, age) = match sender.protocol {
                     Protocol::RemoteWrite => (FIRST_PUSH_SOURCE + instance, 3_600_000),
                     Protocol::Otlp => (hash((sender.name, instance)), 0),
                 };
-                entrance.next.consume(Batch::new(source, layout.clone(), now_ms() - age, [now_ms() as f64]));
+                let batch = Batch::new(source, layout.clone(), now_ms() - age, [now_ms() as f64]);
+                receipt.scope(|| entrance.next.consume(batch));
             }
+            receipt.acknowledge();
             if sender.protocol == Protocol::RemoteWrite {
-                entrance.pending.wait().await;
+                assert_eq!(is_stored.await, Ok(true));
             }
             samples += layouts.len();
         }
@@ -185,7 +191,6 @@ impl Component for Receiver {
         let entrance = Entrance {
             uplink: (*setup.services().get::<Arc<Uplink>>().unwrap()).clone(),
             next: Arc::new(Fanout::new(arguments.forward_to, setup).unwrap()),
-            pending: setup.services().get().unwrap(),
         };
         Ok((Self(entrance), NoExports {}))
     }

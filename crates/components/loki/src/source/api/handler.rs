@@ -1,14 +1,14 @@
 //! The request handler. Paths and status codes match Alloy (`internal/component/loki/source/api`).
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, Request, Response, StatusCode};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Pairs, TENANT};
-use model::{Labels, LabelsBuilder, Receipt};
+use model::{Labels, LabelsBuilder};
 use net::server::{Reply, ReplyBody, RequestBody};
+use push_source::{ACK_TIMEOUT, PendingRequest, RequestKey};
 use push_source::{PushState, Rejection};
 use stages::Warning;
 
@@ -99,27 +99,31 @@ async fn ingest(
     let tenant = if format == Format::Raw { None } else { tenant(request.headers())? };
     state.check_capacity(())?; // before buffering the body
     let options = state.push.options.load_full();
-    let (_, body) = state.read(request, options.max_bytes).await?;
+    let (head, body) = state.read(request, options.max_bytes).await?;
     let size = if format.has_content_encoding() { usize::MAX } else { body.len() };
     let result = state.process(body, size, move |state, body| {
+        let key = RequestKey::of_request(&head, body);
         let mut working = push_source::WorkingMemory::new(body.len());
         let body = request::decompress(body, format, options.max_bytes, &mut working)?;
         let mut repaired = Vec::new();
         let Decoded { streams, skipped } = request::decode(&body, format, &mut repaired, &mut working)?;
 
-        state.check_capacity(())?;
-        let forwarded = forward(state, &options, &streams, tenant);
-
-        // A request that the client retries is counted when it is accepted.
-        if !matches!(forwarded, Err(Rejection::Downstream(_))) {
-            for cause in Cause::ALL {
-                state.push.skipped.with_label_values(&[cause.label()]).inc_by(skipped.count(cause) as u64);
-            }
-        }
-        forwarded?;
-        skipped.first_error.map_or(Ok(()), |error| Err(Rejection::Malformed(error)))
+        Ok((forward(state, key, &options, &streams, tenant)?, skipped))
     });
-    result.await?;
+
+    let (Forwarded { request, lines, has_unlabeled }, skipped) = result.await?;
+    request.wait(ACK_TIMEOUT).await?;
+
+    // A request that the client retries is counted when it is accepted.
+    state.push.written.inc_by(lines as u64);
+    for cause in Cause::ALL {
+        state.push.skipped.with_label_values(&[cause.label()]).inc_by(skipped.count(cause) as u64);
+    }
+    let unlabeled =
+        has_unlabeled.then(|| "a stream has no labels; each stream needs at least one".to_owned());
+    if let Some(error) = unlabeled.or(skipped.first_error) {
+        return Err(Rejection::Malformed(error));
+    }
     let mut reply = Response::new(ReplyBody::default());
     *reply.status_mut() = StatusCode::NO_CONTENT;
     Ok(reply)
@@ -144,16 +148,22 @@ fn tenant(headers: &HeaderMap) -> Result<Option<String>, Rejection> {
     )))
 }
 
-/// Applies the configured labels and timestamps, and forwards the lines.
-///
-/// # Errors
-/// The lines were lost downstream; or a stream has no labels, and only the other streams are forwarded.
+/// A request whose valid lines have been forwarded.
+struct Forwarded {
+    request: PendingRequest,
+    lines: usize,
+    /// Whether a stream was left out because it has no labels.
+    has_unlabeled: bool,
+}
+
+/// Applies the configured labels and timestamps, and forwards the lines if there is capacity.
 fn forward(
     state: &PushState<Api>,
+    key: RequestKey,
     options: &Options,
     pushed: &[Stream<'_>],
     tenant: Option<String>,
-) -> Result<(), Rejection> {
+) -> Result<Forwarded, Rejection> {
     let mut has_unlabeled = false;
     let (mut streams, mut entries) = (Vec::new(), Vec::new());
     let metadata: Vec<Vec<(&str, &str)>> = pushed
@@ -188,25 +198,12 @@ fn forward(
         }
         streams.extend(labels);
     }
-    if !entries.is_empty() {
-        let is_lost = Arc::new(AtomicBool::new(false));
-        let lost_flag = is_lost.clone();
-        let receipt = Receipt::new(move |is_acked| lost_flag.store(!is_acked, Ordering::Release));
-        let lines = Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt: &receipt };
-        state.downstream().consume(lines);
-        receipt.acknowledge();
-        // A receiver can close after the capacity check. If another one is still open, it has the lines.
-        if is_lost.load(Ordering::Acquire) {
-            state.check_capacity(())?;
+    let request = state.forward((), key, |next, receipt| {
+        if !entries.is_empty() {
+            next.consume(Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt });
         }
-        state.push.written.inc_by(entries.len() as u64);
-    }
-    if has_unlabeled {
-        return Err(Rejection::Malformed(
-            "a stream has no labels; each stream needs at least one".to_owned(),
-        ));
-    }
-    Ok(())
+    })?;
+    Ok(Forwarded { request, lines: entries.len(), has_unlabeled })
 }
 
 /// Returns a stream's final labels, or `None` if the rules drop it.

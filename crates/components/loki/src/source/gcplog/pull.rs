@@ -263,7 +263,8 @@ impl<'a> Subscriber<'a> {
             }
         }
         let downstream = self.state.downstream();
-        if self.state.forward(|| batch.send(&downstream, &[], &receipt)).is_err() {
+        let ((), is_rejected) = component::detect_rejection(|| batch.send(&downstream, &[], &receipt));
+        if is_rejected {
             return false;
         }
         receipt.acknowledge();

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Method, Request, Response, StatusCode};
+use model::LabelsBuilder;
 use model::logs::TENANT;
-use model::{LabelsBuilder, Receipt};
 use net::server::{Reply, ReplyBody, RequestBody};
+use push_source::{ACK_TIMEOUT, RequestKey};
 use push_source::{PushState, Rejection, WorkingMemory, text_response};
 use serde::Deserialize;
 
@@ -82,12 +83,14 @@ async fn ingest(
             state.push.push_errors.with_label_values(&[reason]).inc();
             Rejection::Malformed(message.to_owned())
         })?;
-        state.check_capacity(())?;
-        batch.send(&state.downstream(), &[], &Receipt::default());
-        state.push.pushed.inc_by(batch.lines.len() as u64);
-        Ok(())
+        let key = RequestKey::of_request(&parts, body);
+        Ok((state.forward((), key, |next, receipt| batch.send(next, &[], receipt))?, batch.lines.len()))
     });
-    processing.await
+
+    let (request, lines) = processing.await?;
+    request.wait(ACK_TIMEOUT).await?;
+    state.push.pushed.inc_by(lines as u64);
+    Ok(())
 }
 
 /// Decodes a request body. An error consists of the `reason` label and the response text.

@@ -64,7 +64,6 @@ async fn only_nodes_of_the_same_group_share_traces() {
     assert_eq!(sizes[..2].concat(), [2; 40]);
     assert_eq!(sizes[2..], [[1; 40]; 3]);
     assert!(nodes.iter().all(|node| node.component.problem().is_none()));
-    assert_eq!(nodes.map(|node| node.component.forwards(Kind::Traces)), [true, true, false, false, false]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -111,11 +110,11 @@ async fn node_without_peers_flushes_for_a_stopping_source() {
     node.send(spans(0..5, 1));
     node.component.release(Flush::All, &node.next);
 
-    assert_eq!((node.output_items(), node.component.forwards(Kind::Traces)), (5, false));
+    assert_eq!(node.output_items(), 5);
 }
 
 #[tokio::test(start_paused = true)]
-async fn sender_waits_for_the_owner_but_at_most_a_second() {
+async fn sender_waits_until_the_owner_has_passed_its_data_on() {
     let network = Network::new();
     let [sender, owner] = [1, 2].map(|number| Node::<DeltaToCumulative>::start(&network, number, ""));
     sleep(SETTLE).await;
@@ -128,16 +127,11 @@ async fn sender_waits_for_the_owner_but_at_most_a_second() {
 
     *owner.exporter.capacity.lock() = Capacity::Blocked;
     let result = send_tracked(&sender, deltas(2));
-    sleep(SECOND * 9 / 10).await;
+    sleep(8 * SECOND).await;
     assert_eq!(result.get(), None);
-    sleep(SECOND / 5).await;
-    assert_eq!(result.get(), Some(&true));
-    assert_eq!(send_tracked(&sender, deltas(3)).get(), Some(&true), "later senders do not wait again");
-
-    sleep(30 * SECOND).await;
     *owner.exporter.capacity.lock() = Capacity::Available;
     sleep(SETTLE).await;
-    assert_eq!(totals_of(15, &owner.output()), owned);
+    assert_eq!((result.get(), totals_of(10, &owner.output())), (Some(&true), owned));
 }
 
 #[tokio::test(start_paused = true)]

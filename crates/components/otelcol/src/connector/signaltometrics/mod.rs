@@ -120,7 +120,7 @@ impl Transform for SignalToMetrics {
             if points > 0 {
                 next.consume(Telemetry::from_part(
                     Kind::Metrics,
-                    tenant.part(table.encode(definitions), points),
+                    tenant.awaited_part(table.encode(definitions), points),
                 ));
             }
         }

@@ -26,8 +26,9 @@ struct Adoption {
 
 impl Routed for SpanMetrics {
     /// If `resource_metrics_key_attributes` merges instances, their increments then move to one owner.
-    const ROUTE_BY: RouteBy = RouteBy::Key(Kind::Traces, |resource| {
-        resource.attributes().get("service.name").map(|_| RoutingKey::of_instance(resource, |_| true))
+    const ROUTE_BY: RouteBy = RouteBy::Key(Kind::Traces, |group| {
+        let resource = group.resource();
+        resource.attributes().get("service.name").map(|_| RoutingKey::of_instance(&resource, |_| true))
     });
     type Moved = MovedTotals;
 

@@ -265,7 +265,9 @@ fn classify(response: &HttpResponse) -> Response {
     };
 
     let message = format!("status {status}: {code}: {} ({remedy})", element("Message"));
-    Response { error_kind: ErrorKind::of_status(status), ..Response::new(outcome, status, message) }
+    let mut response = Response::new(outcome, status, message);
+    response.error_kind = ErrorKind::of_status(status);
+    response
 }
 
 #[cfg(test)]

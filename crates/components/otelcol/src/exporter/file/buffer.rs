@@ -97,7 +97,7 @@ impl Buffer {
 
 /// Drops telemetry without making its source rewind. A client that waits for the result gets 503.
 pub(super) fn reject(telemetry: Telemetry, cause: &str) {
-    let rejection = Rejection { status: 503, message: cause.into() };
+    let rejection = Rejection::overflow(cause);
     telemetry.parts().iter().for_each(|part| part.receipt.reject(&rejection));
     Otlp::acknowledge(telemetry);
 }

@@ -10,8 +10,8 @@ use super::rows::Row;
 use super::{Arguments, histogram};
 use crate::dropped::{copy_without_receipts, publish_entry};
 
-const NOT_CUMULATIVE: &str = "the conversion to Prometheus, because the metric is not cumulative; convert \
-     deltas first with otelcol.processor.deltatocumulative";
+const NOT_CUMULATIVE: &str =
+    "the conversion to Prometheus, because the metric is neither cumulative nor a delta";
 const INVALID_BUCKETS: &str =
     "the conversion to Prometheus, because a native histogram cannot represent the buckets";
 const OUT_OF_ORDER: &str = "its timestamp, which is older than the latest of its series";

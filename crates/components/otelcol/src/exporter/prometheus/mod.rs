@@ -32,8 +32,8 @@ pub(crate) use converter::Converter;
 /// The interval at which caches and the health are updated.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Converts OTLP metrics to Prometheus samples and forwards them to `prometheus.*` components. Delta metrics
-/// are dropped; convert them first with `otelcol.processor.deltatocumulative`.
+/// Converts OTLP metrics to Prometheus samples and forwards them to `prometheus.*` components. Deltas are
+/// added up, as by `otelcol.processor.deltatocumulative`.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Arguments {
     /// Receivers to forward the samples to.
@@ -64,7 +64,7 @@ pub struct Arguments {
     pub start_timestamp_zero_ingestion: bool,
     /// Convert explicit-bucket histograms to native histograms with custom buckets.
     pub convert_classic_histograms_to_nhcb: bool,
-    /// Whether the nodes of a cluster leave `target_info`, and the metrics of resources without
+    /// Whether the nodes of a cluster leave `target_info`, deltas, and the metrics of resources without
     /// `service.instance.id`, to one of them. They do by default.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
@@ -132,8 +132,11 @@ impl Bridge for Prometheus {
         // Input can precede the activation.
         self.routed.transform().connect(next);
 
-        let may_collide = |group: ResourceGroup<'_>| collisions::job_of(&group.resource()).is_some();
-        if !self.has_resource_labels && telemetry.resources().any(may_collide) {
+        let needs_owner = |group: ResourceGroup<'_>| {
+            converter::has_deltas(&group)
+                || !self.has_resource_labels && collisions::job_of(&group.resource()).is_some()
+        };
+        if telemetry.resources().any(needs_owner) {
             self.routed.apply(telemetry, &self.outputs);
         } else {
             self.routed.transform().apply(telemetry, &self.outputs);
@@ -156,9 +159,6 @@ impl Bridge for Prometheus {
             && self.outputs.capacity(Kind::Metrics) == Capacity::Available
         {
             visitor.gate(&Capacity::Blocked);
-        }
-        if !self.has_resource_labels && self.routed.forwards(Kind::Metrics) {
-            visitor.route();
         }
     }
 

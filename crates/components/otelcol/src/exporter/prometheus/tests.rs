@@ -132,11 +132,11 @@ fn exponential_histogram_becomes_native_histogram() {
 }
 
 #[test]
-fn deltas_are_dropped_and_no_value_flag_marks_staleness() {
-    let delta = r#"{"name":"d","sum":{"aggregationTemporality":1,"dataPoints":[{"asInt":1}]}}"#;
+fn unknown_temporality_is_dropped_and_no_value_flag_marks_staleness() {
+    let unknown = r#"{"name":"d","sum":{"aggregationTemporality":0,"dataPoints":[{"asInt":1}]}}"#;
     let stale = r#"{"name":"g","gauge":{"dataPoints":[{"flags":1,"timeUnixNano":"1000000"}]}}"#;
     assert_eq!(
-        samples(NO_INFO_LABELS, &request(&format!("{delta},{stale}"))),
+        samples(NO_INFO_LABELS, &request(&format!("{unknown},{stale}"))),
         [r#"{__name__="g", job="shop"} NaN 1"#]
     );
 }

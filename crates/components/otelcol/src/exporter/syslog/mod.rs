@@ -309,6 +309,7 @@ impl Writer for Syslog {
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
             payload_limit: Some(request::PAYLOAD_LIMIT),
+            batch_limits: Arc::default(),
         };
         Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
     }

@@ -103,8 +103,11 @@ impl Protocol for Sender {
         match error {
             None => Response::new(Outcome::Accepted, 200, String::new()),
             Some(error) => {
-                let outcome = if arrived == 0 { Outcome::Failed } else { Outcome::Interrupted(arrived) };
-                Response { outcome, ..Response::transport_error(error) }
+                let mut response = Response::transport_error(error);
+                if arrived > 0 {
+                    response.outcome = Outcome::Interrupted(arrived);
+                }
+                response
             }
         }
     }

@@ -21,7 +21,7 @@ use crate::receiver::prometheus::SCOPE;
 use crate::tenant::{Tenant, TenantKeys};
 use handover::TargetIndex;
 pub(super) use handover::{InvalidState, MovableState, MovingStreams};
-pub(super) use moved::MovedSeries;
+pub(crate) use moved::MovedSeries;
 
 /// The hash of the tenant, resource, scope, metric and attributes of a series. Nodes exchange it.
 type SeriesId = u128;
@@ -52,6 +52,8 @@ pub(super) struct Streams<T> {
     /// The series of each scrape target, if their state moves with it.
     targets: Option<TargetIndex>,
     collector_version: CollectorVersion,
+    /// Selects the owner of a resource in a cluster.
+    pub key_of: fn(&otlp::Resource<'_>) -> RoutingKey,
     limit: StateLimit,
     tenant_keys: TenantKeys,
     /// The tenant of the points that [`Streams::rewrite`] is visiting, and its hash.
@@ -73,6 +75,7 @@ impl<T> Streams<T> {
             series: HashMap::new(),
             targets: None,
             collector_version: CollectorVersion::Identifying,
+            key_of: RoutingKey::of_resource,
             limit,
             eviction: IdleEviction::default(),
             evicted_until: 0,
@@ -155,7 +158,7 @@ impl<T> Streams<T> {
 
             let (value, heap_bytes) = new();
             let index_bytes = if target.is_some() { TargetIndex::SERIES_BYTES } else { 0 };
-            let routing_key = (!is_pulled(entry)).then(|| RoutingKey::of_resource(&entry.resource));
+            let routing_key = (!is_pulled(entry)).then(|| (self.key_of)(&entry.resource));
             self.insert(id, value, heap_bytes + index_bytes)?.routing_key = routing_key;
         }
         if let Some((targets, target)) = self.targets.as_mut().zip(target) {

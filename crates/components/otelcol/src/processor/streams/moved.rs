@@ -8,6 +8,7 @@ use crate::clustering::RoutingKey;
 use crate::clustering::message::{self, MessageError, MovedState};
 
 /// A series on its way to its owner.
+#[derive(Debug)]
 pub(crate) struct MovedSeries {
     key: RoutingKey,
     id: SeriesId,

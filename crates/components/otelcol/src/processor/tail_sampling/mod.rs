@@ -9,8 +9,8 @@ mod policy;
 use std::borrow::Cow;
 use std::cmp::Reverse;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use component::{
@@ -18,7 +18,7 @@ use component::{
     Transform,
 };
 use hashbrown::hash_map::EntryRef;
-use model::flow::{Capacity, Consume as _, Downstream as _, Signal as _};
+use model::flow::{Capacity, Consume as _, Signal as _};
 use otlp::{Kind, Otlp, RequestWriter, Resource, Span, Telemetry};
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::{IntCounter, IntCounterVec, IntGauge};
@@ -56,9 +56,6 @@ pub struct TailSampling {
     decisions_charge: Mutex<StateCharge>,
     metrics: Metrics,
     dropped: DropRecorder<Otlp>,
-    component_id: Box<str>,
-    /// Warns once that an exporter's durability guarantee does not cover the spans buffered here.
-    durability_warning: Once,
 }
 
 /// When spans start to wait.
@@ -169,8 +166,6 @@ impl Transform for TailSampling {
             limit: StateLimit::new(setup, "traces", 4)?,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
             dropped: DropRecorder::new(setup),
-            component_id: setup.id().into(),
-            durability_warning: Once::new(),
         })
     }
 
@@ -191,16 +186,6 @@ impl Transform for TailSampling {
     fn apply(&self, telemetry: Telemetry, next: &Fanout<Otlp>) {
         if telemetry.kind() != Kind::Traces {
             return next.consume(telemetry);
-        }
-        if !self.durability_warning.is_completed() && next.is_durable(Kind::Traces) {
-            self.durability_warning.call_once(|| {
-                tracing::warn!(
-                    component_id = &*self.component_id,
-                    decision_wait = ?self.arguments.decision_wait,
-                    "spans are acknowledged before the sampling decision; a crash loses undecided traces \
-                     despite the exporter's sending_queue settings"
-                );
-            });
         }
 
         for (tenant, telemetry) in self.tenant_keys.split(telemetry, Kind::Traces, next) {
@@ -291,7 +276,7 @@ impl TailSampling {
         }
 
         self.metrics.buffered.set(state.buffered.len() as i64);
-        Telemetry::from_part(Kind::Traces, tenant.part(late, late_spans))
+        Telemetry::from_part(Kind::Traces, tenant.awaited_part(late, late_spans))
     }
 
     /// Records the spans of a trace that was already dropped.

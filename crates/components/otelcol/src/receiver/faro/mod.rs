@@ -15,6 +15,7 @@ use component::{BuildError, Receiver, Setup};
 use futures_util::future::BoxFuture;
 use hashbrown::HashMap;
 use http::{HeaderMap, HeaderName, Method, Request, Response, StatusCode, header};
+use model::flow::Signal as _;
 use model::flow::{Capacity, Consume as _, Downstream as _};
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
@@ -22,6 +23,7 @@ use net::BodyEncoding;
 use net::server::{HttpServerConfig, Peer, Reply, RequestBody};
 use otlp::{Kind, Origin, Otlp};
 use prometheus::IntCounter;
+use push_source::{ACK_TIMEOUT, AckPolicy, RequestKey};
 use push_source::{Push, PushState, Rejection, WorkingMemory, text_response};
 use ring::digest::{SHA256, digest};
 use syntax::{Block, ByteSize, Secret};
@@ -275,6 +277,7 @@ async fn accept_request(
     };
     let peer = request.extensions().get::<Peer>().map(|peer| peer.0.ip());
     let (parts, body) = state.read(request, max).await.map_err(to_reply)?;
+    let key = RequestKey::of_request(&parts, &body);
     let headers = parts.headers;
     let origin = Origin {
         peer,
@@ -303,8 +306,18 @@ async fn accept_request(
     let rendered = render(&settings.arguments, &payload, limit).map_err(to_reply)?;
     let has_spans = payload.traces.as_ref().is_some_and(|traces| traces.items() > 0);
     let signals = Signals { has_lines: payload.counts() != [0; 4], has_spans };
-    check_capacity(state, output, signals).map_err(to_reply)?;
-    forward(state, settings, payload, rendered, origin);
+    let policy = check_capacity(state, output, signals).map_err(to_reply)?;
+
+    let (counts, invalid_entries) = (payload.counts(), payload.invalid_entries);
+    let request = state
+        .retries
+        .forward(key, policy, |receipt| forward(state, settings, payload, rendered, origin, receipt));
+    request.wait(ACK_TIMEOUT).await.map_err(|error| to_reply(error.into()))?;
+
+    for (counter, count) in state.push.ingested.iter().zip(counts) {
+        counter.inc_by(count as u64);
+    }
+    state.push.invalid.add(InvalidReason::Malformed, invalid_entries);
     Ok(())
 }
 
@@ -321,7 +334,11 @@ impl Signals {
 }
 
 /// Checks the combined capacity of the log queues, the trace queues, or both.
-fn check_capacity(state: &PushState<Faro>, output: &Output, signals: Signals) -> Result<(), Rejection> {
+fn check_capacity(
+    state: &PushState<Faro>,
+    output: &Output,
+    signals: Signals,
+) -> Result<AckPolicy, Rejection> {
     let mut capacities = Vec::new();
     let mut collect_capacity = |capacity| capacities.push(capacity);
     if signals.has_lines {
@@ -333,7 +350,9 @@ fn check_capacity(state: &PushState<Faro>, output: &Output, signals: Signals) ->
             .iter()
             .for_each(|consumer| consumer.for_each_capacity(Kind::Traces, &mut collect_capacity));
     }
-    state.admit(Capacity::combine_all(capacities))
+    let has_full_queue = capacities.iter().any(|capacity| *capacity != Capacity::Available);
+    state.admit(Capacity::combine_all(capacities))?;
+    Ok(AckPolicy { has_full_queue, reports_rejections: false })
 }
 
 /// Verifies the API key. Digests are compared so that timing reveals nothing about the key.
@@ -398,12 +417,8 @@ fn forward(
     payload: Payload,
     rendered: Rendered,
     origin: Origin,
+    receipt: &Receipt,
 ) {
-    for (counter, count) in state.push.ingested.iter().zip(payload.counts()) {
-        counter.inc_by(count as u64);
-    }
-    state.push.invalid.add(InvalidReason::Malformed, payload.invalid_entries);
-
     let Rendered { lines, streams } = rendered;
     let now = otlp::now() as i64;
     // Timestamps are one nanosecond apart, because Loki deduplicates equal lines with equal timestamps.
@@ -412,19 +427,14 @@ fn forward(
         .map(|(time, (line, stream))| Entry { time, line, stream: *stream, metadata: 0 })
         .collect();
     if !entries.is_empty() {
-        let receipt = Receipt::default();
-        state.downstream().consume(Lines {
-            entries: &entries,
-            streams: &streams,
-            metadata: &[],
-            receipt: &receipt,
-        });
+        state.downstream().consume(Lines { entries: &entries, streams: &streams, metadata: &[], receipt });
     }
     if let Some(traces) = payload.traces.filter(|traces| traces.items() > 0) {
-        let telemetry = traces.with_origin_and_receipt(Some(Arc::new(origin)), &Receipt::default());
+        let telemetry = traces.with_origin_and_receipt(Some(Arc::new(origin)), receipt);
         for consumer in &settings.arguments.output.traces {
             consumer.only(Kind::Traces).consume(telemetry.clone());
         }
+        Otlp::acknowledge(telemetry);
     }
 }
 

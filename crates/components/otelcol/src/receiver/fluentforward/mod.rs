@@ -16,7 +16,6 @@ use push_source::WorkingMemory;
 use syntax::{Block, Stability};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::UdpSocket;
-use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::invalid_input::InvalidReason;
@@ -25,6 +24,7 @@ use crate::output::DebugMetrics;
 use crate::{Consumer, Output};
 use event::{Event, Invalid, MAX_EVENT_BYTES};
 use msgpack::Scanner;
+use push_source::{AckPolicy, RequestKey, Retries};
 
 /// How long a chunk may take to be stored or delivered, and its acknowledgment to be written.
 const ACK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -76,6 +76,7 @@ impl Arguments {
 /// The `otelcol.receiver.fluentforward` component.
 pub struct FluentForward {
     pipeline: Arc<Pipeline>,
+    retries: Retries,
     opened: IntCounter,
     closed: IntCounter,
     events: IntCounter,
@@ -105,6 +106,7 @@ impl SocketReceiver for FluentForward {
         };
         let receiver = Arc::new(Self {
             pipeline: pipeline.clone(),
+            retries: Retries::default(),
             opened: counter("opened_connections", "Number of accepted connections.")?,
             closed: counter("closed_connections", "Number of closed connections.")?,
             events: counter("events_parsed", "Number of Forward protocol events that were parsed.")?,
@@ -215,7 +217,7 @@ impl FluentForward {
             connection.wait_for_capacity(&self.pipeline).await;
             if event.chunk.is_empty() {
                 self.pipeline.forward(event.records, Receipt::default());
-            } else if !self.deliver(event.records).await
+            } else if !self.deliver(RequestKey::new((), bytes), event.records).await
                 || !acknowledge(&mut connection.stream, &event.chunk).await
             {
                 return Ok(None);
@@ -237,17 +239,14 @@ impl FluentForward {
     }
 
     /// Forwards a chunk, and returns whether it may be acknowledged.
-    async fn deliver(&self, records: Records) -> bool {
-        if !self.pipeline.is_durable() {
-            let receipt = Receipt::synchronous();
-            return self.pipeline.forward(records, receipt.clone()) && receipt.rejection().is_none();
-        }
-        let (result_tx, result_rx) = oneshot::channel();
-        let receipt = Receipt::reporting(move |is_acknowledged, rejection| {
-            let _ = result_tx.send(is_acknowledged && rejection.is_none()); // The wait may have timed out.
-        });
-        self.pipeline.forward(records, receipt)
-            && matches!(timeout(ACK_TIMEOUT, result_rx).await, Ok(Ok(true)))
+    async fn deliver(&self, key: RequestKey, records: Records) -> bool {
+        let policy = AckPolicy { has_full_queue: self.pipeline.has_full_queue(), reports_rejections: true };
+
+        let mut is_forwarded = true;
+        let request = self
+            .retries
+            .forward(key, policy, |receipt| is_forwarded = self.pipeline.forward(records, receipt.clone()));
+        request.wait(ACK_TIMEOUT).await.is_ok() && is_forwarded
     }
 }
 

@@ -162,6 +162,8 @@ impl Push for Jaeger {
     type Debug = DebugInfo;
     type Signal = Otlp;
 
+    const REPORTS_REJECTIONS: bool = true;
+
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         Ok(Self {
             arguments: ArcSwap::from_pointee(arguments.clone()),

@@ -30,6 +30,7 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Output, names};
 use conversion::{Assignment, ChunkCache};
+use model::Receipt;
 use points::Points;
 use target_info::{TargetInfo, TargetInfoCache};
 
@@ -99,7 +100,7 @@ impl Bridge for Prometheus {
         if items > 0 {
             next.consume(Telemetry::from_part(
                 Kind::Metrics,
-                Part { bytes: bytes.into(), items, origin: origin_of(&batch), ..Part::default() },
+                Part { bytes: bytes.into(), items, origin: origin_of(&batch), receipt: Receipt::current() },
             ));
         }
     }

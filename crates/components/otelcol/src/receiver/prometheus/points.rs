@@ -121,7 +121,11 @@ impl<'a> Points<'a> {
     /// Writes the points and returns their number.
     pub fn write(&self, data: &mut MetricDataWriter<'_>) -> usize {
         let is_merged = matches!(self.shape, MetricKind::Histogram | MetricKind::Summary);
-        let complete = || self.points.iter().filter(|point| !is_merged || point.count.is_some());
+        let is_valid = |point: &&Point<'_>| match self.shape {
+            MetricKind::Histogram => point.is_consistent_histogram(),
+            _ => !is_merged || point.count.is_some(),
+        };
+        let complete = || self.points.iter().filter(is_valid);
         for point in complete() {
             match self.shape {
                 MetricKind::Gauge | MetricKind::Sum => data.number_point(|out| point.write_number(out)),
@@ -189,6 +193,17 @@ impl<'a> Point<'a> {
         if self.is_stale_marker {
             out.flags(NO_RECORDED_VALUE);
         }
+    }
+
+    /// Returns whether the histogram has a count, and its buckets rise to it. A backend would reject any other,
+    /// along with the rest of its request.
+    fn is_consistent_histogram(&self) -> bool {
+        let Some(count) = self.count else { return false };
+
+        let mut parts = Vec::from_iter(self.parts.iter().filter(|(bound, _)| bound.is_finite()));
+        parts.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+        let totals = [0.0].into_iter().chain(parts.iter().map(|(_, total)| *total)).chain([count]);
+        self.is_stale_marker || count.is_finite() && totals.is_sorted()
     }
 
     fn write_histogram(&self, out: &mut HistogramPointWriter<'_>) {

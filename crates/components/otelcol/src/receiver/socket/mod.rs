@@ -111,9 +111,9 @@ impl Pipeline {
         self.outputs.load().capacity(Kind::Logs) == Capacity::Available && memory::budget().admits_input()
     }
 
-    /// Whether senders must wait until their data is stored or delivered.
-    pub fn is_durable(&self) -> bool {
-        self.outputs.load().is_durable(Kind::Logs)
+    /// Whether any queue downstream lacks capacity.
+    pub fn has_full_queue(&self) -> bool {
+        !self.outputs.load().all_have_capacity(Kind::Logs)
     }
 
     /// Forwards the records, and returns whether the downstream components accepted them.

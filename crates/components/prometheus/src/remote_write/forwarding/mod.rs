@@ -13,10 +13,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use cluster::{Cluster, Peer, Rejection, State};
 use model::Batch;
+use model::Receipt;
 use model::flow::{Capacity, Consume, Downstream as _, Samples, Visitor};
 use parking_lot::{Mutex, RwLock};
 use prometheus::{IntCounter, IntGauge};
-use push_source::PendingPushes;
+use push_source::{AckPolicy, Acknowledgment};
 use remote_write::{EnqueueError, FrameWriter, QueuedBatch, Receiver, Reply, Router, shared_push_source};
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -25,6 +26,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use messages::{ForwardCall, Frame};
 use outbox::{Entry, Outbox, Shipment};
+use remote_write::Payload as _;
 
 /// An owner rejects a frame after this time, as when it resumes from a pause. By then, the samples may have
 /// gone to another node.
@@ -89,7 +91,6 @@ struct Forwarder {
     outbox: Mutex<Outbox>,
     has_work: Notify,
     join_deadline: Instant,
-    pending: PendingPushes,
     metrics: ForwardingMetrics,
 }
 
@@ -107,7 +108,6 @@ impl Forwarding {
         id: &str,
         group: PushGroup,
         input: Arc<dyn Consume<Samples>>,
-        pending: PendingPushes,
         metrics: ForwardingMetrics,
     ) -> Self {
         let local = Arc::new(LocalEndpoints { input, is_open: RwLock::new(true) });
@@ -119,7 +119,6 @@ impl Forwarding {
             outbox: Mutex::default(),
             has_work: Notify::new(),
             join_deadline: Instant::now() + JOIN_TIMEOUT,
-            pending,
             metrics,
         });
 
@@ -207,7 +206,10 @@ impl Forwarder {
     }
 
     fn keep(&self, entries: Vec<Entry>) {
-        entries.iter().for_each(|entry| self.local.input.consume(entry.for_owner(0).into_arrival()));
+        for entry in entries {
+            entry.receipt.scope(|| self.local.input.consume(entry.for_owner(0).into_arrival()));
+            entry.receipt.acknowledge();
+        }
     }
 
     async fn ship(self: Arc<Self>, mut shipment: Shipment) {
@@ -264,7 +266,7 @@ impl Forwarder {
             return Some(batch);
         }
 
-        outbox.push(QueuedBatch::from(batch), now_ms() + USUAL_TRANSIT_MS, self.pending.begin());
+        outbox.push(QueuedBatch::from(batch), now_ms() + USUAL_TRANSIT_MS, Receipt::current());
         None
     }
 }
@@ -301,12 +303,16 @@ impl Router<QueuedBatch> for LocalEndpoints {
             return Err(EnqueueError::Closed);
         }
 
-        batches.into_iter().for_each(|queued| self.input.consume(queued.into_arrival()));
+        for queued in batches {
+            let receipt = if queued.is_protected() { Receipt::current() } else { Receipt::default() };
+            receipt.scope(|| self.input.consume(queued.into_arrival()));
+            receipt.acknowledge();
+        }
         Ok(())
     }
 }
 
-/// Handles the frame of a peer.
+/// Handles the frame of a peer. The response waits until its protected batches are on disk or delivered.
 async fn receive(
     receiver: Weak<Receiver<QueuedBatch>>,
     own_group: Option<u64>,
@@ -320,7 +326,11 @@ async fn receive(
         return Err("the frame has expired".into());
     }
 
-    let reply = receiver.receive(frame.records).await;
+    let (receipt, mut stored) =
+        Acknowledgment::new(AckPolicy { has_full_queue: false, reports_rejections: false });
+    let reply = receiver.receive_with(frame.records, receipt).await;
+
+    stored.wait(FRAME_LIFETIME).await.map_err(|error| error.to_string())?;
     reply.map(Reply::encode).map_err(|error| error.to_string().into())
 }
 

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use cluster::{Peer, State};
+use model::Receipt;
 use pacing::{Backoff, Jitter};
-use push_source::PushTicket;
 use remote_write::{FrameWriter, Payload as _, QueuedBatch};
 use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -30,13 +30,15 @@ pub(super) struct Entry {
     /// See [`QueuedBatch::arriving_by`]. By the clock of this node.
     arrives_by: i64,
     bytes: usize,
-    _ticket: PushTicket,
+    /// Acknowledged when the owner has the batch on disk.
+    pub receipt: Receipt,
 }
 
 impl Entry {
     /// Returns the batch for a node whose clock is this many milliseconds ahead.
     pub fn for_owner(&self, clock_ahead: i64) -> QueuedBatch {
         QueuedBatch::arriving_by(self.batch.0.clone(), self.arrives_by + clock_ahead)
+            .with_protection(self.receipt.is_tracked())
     }
 }
 
@@ -83,14 +85,14 @@ impl Outbox {
         !self.sources.contains_key(&source) && remote_owner(&self.links, source, members).is_none()
     }
 
-    pub fn push(&mut self, batch: QueuedBatch, arrives_by: i64, ticket: PushTicket) {
+    pub fn push(&mut self, batch: QueuedBatch, arrives_by: i64, receipt: Receipt) {
         let bytes = batch.bytes();
         self.bytes += bytes;
         self.sources.entry(batch.source()).or_default().waiting.push_back(Entry {
             batch,
             arrives_by,
             bytes,
-            _ticket: ticket,
+            receipt,
         });
     }
 
@@ -148,6 +150,7 @@ impl Outbox {
         for entry in entries {
             self.bytes -= entry.bytes;
             self.sources.entry(entry.batch.source()).and_modify(|queue| queue.is_in_flight = false);
+            entry.receipt.acknowledge();
         }
         self.sources.retain(|_, queue| queue.is_in_flight || !queue.waiting.is_empty());
     }

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     BufferConfig, BuiltRequest, Codec, Config, Counters, Delivery, MalformedRecord, OpenedDelivery,
-    OrderRequirement, Payload, Protocol, QueueConfig, RecordHeader, Records, Response, WhenFull, classify,
+    OrderRequirement, Payload, Protocol, QueueConfig, RecordHeader, Records, Response, WhenFull,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -135,10 +135,10 @@ impl Protocol for Receiver {
 
         let mut state = self.0.lock();
         if let Some(text) = (state.validator)(request) {
-            return Response::new(classify(400, &text), 400, text);
+            return Response::parse(400, &text);
         }
         state.stored.extend(&request.ids);
-        Response::new(classify(200, ""), 200, String::new())
+        Response::parse(200, "")
     }
 
     async fn send_empty(&self, payload: &Rows) -> Response {

@@ -57,7 +57,7 @@ pub(super) async fn run<R: Protocol>(context: Arc<ShardContext<R>>) {
 enum ReplayError {
     #[error("cannot use the dead-letter queue: {0}")]
     Disk(#[from] io::Error),
-    #[error("sending failed: {}", .0.message)]
+    #[error("sending failed: {}", .0.error())]
     Receiver(Response),
 }
 

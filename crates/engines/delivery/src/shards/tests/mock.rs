@@ -12,7 +12,7 @@ use tokio::runtime::Handle;
 use crate::{
     BufferConfig, BuiltRequest, Codec, Config, Counters, Delivery, DiskConfig, DrainResult, Endpoint,
     MalformedRecord, OpenedDelivery, OrderRequirement, Outcome, Payload, Protocol, QueueConfig, RecordHeader,
-    Records, Response, Status, StreamId, WhenFull, classify,
+    Records, Response, Status, StreamId, WhenFull,
 };
 
 /// Each multiple of this ID begins another stream within a source.
@@ -124,8 +124,7 @@ impl Codec for ItemCodec {
 
 /// Returns an empty response with `status`. Zero stands for a connection error.
 pub fn respond(status: u16) -> Response {
-    let message = if status == 200 { String::new() } else { format!("status {status}") };
-    Response::new(classify(status, ""), status, message)
+    Response::parse(status, "")
 }
 
 type Script = Box<dyn FnMut(&Items) -> Response + Send>;
@@ -231,7 +230,11 @@ impl Harness {
         script: impl FnMut(&Items) -> Response + Send + 'static,
     ) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let disk = DiskConfig { directory: directory.path().to_owned(), max_bytes: None, fsync: false };
+        let disk = DiskConfig {
+            directory: directory.path().to_owned(),
+            max_bytes: None,
+            fsync: crate::SyncPolicy::Never,
+        };
         let mut config = Config {
             name: "test".into(),
             url: "http://receiver".into(),

@@ -100,7 +100,14 @@ async fn outage_causes_no_drops_isolation_or_reordering() {
 #[tokio::test(start_paused = true)]
 async fn retry_after_applies_to_new_partitions() {
     for tenant in ["", "a"] {
-        let harness = Harness::start(|_| {}, |_| Response { retry_after: Some(MINUTE), ..respond(429) });
+        let harness = Harness::start(
+            |_| {},
+            |_| {
+                let mut throttled = respond(429);
+                throttled.retry_after = Some(MINUTE);
+                throttled
+            },
+        );
         harness.send(Items::new(tenant, 0..10));
         sleep(HOUR).await;
         assert!((50..=61).contains(&harness.requests()), "{}", harness.requests());
@@ -278,7 +285,7 @@ async fn interrupted_request_continues_after_the_rows_that_arrived() {
 #[tokio::test(start_paused = true)]
 async fn stated_limit_on_rows_is_exceeded_once() {
     const TEXT: &str = "A maximum of 200 points can be written in a single request.";
-    let too_large = Response::new(crate::classify(400, TEXT), 400, TEXT.to_owned());
+    let too_large = Response::parse(400, TEXT);
     let script =
         move |request: &Items| if request.ids.len() > 200 { too_large.clone() } else { respond(200) };
     let harness = Harness::start(|_| {}, script);

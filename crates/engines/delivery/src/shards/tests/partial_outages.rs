@@ -11,7 +11,7 @@ use crate::{Outcome, Response};
 const PUSHES: u32 = 60;
 
 fn failure(status: u16, text: &str) -> Response {
-    Response::new(crate::classify(status, text), status, format!("status {status}: {text}"))
+    Response::parse(status, text)
 }
 
 /// Returns an endpoint whose receiver has responded with a 500 to the senders 0 and 1 for a minute.

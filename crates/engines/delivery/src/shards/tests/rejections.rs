@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::mock::{Harness, IDS_PER_STREAM, Items, respond};
 use super::{HOUR, MINUTE, SECOND, failing_for, failing_on};
 use crate::partition_key::directories;
-use crate::{Outcome, RejectedRows, Response, RetryLimit, classify};
+use crate::{Outcome, RejectedRows, Response, RetryLimit};
 
 /// Gives every request with rows this response, and accepts the empty request.
 fn rejecting_rows(response: Response) -> impl FnMut(&Items) -> Response + Send {
@@ -41,7 +41,7 @@ async fn receiver_that_rejects_everything_for_a_day_gets_a_bounded_rate() {
 
 #[tokio::test(start_paused = true)]
 async fn shards_and_tenants_share_one_budget() {
-    let too_old = Response::new(Outcome::Rejected, 400, "too old sample".to_owned());
+    let too_old = Response::parse(400, "too old sample");
     let harness = Harness::start(|config| config.queue.min_shards = 8, rejecting_rows(too_old));
 
     for source in 0..40 {
@@ -91,7 +91,7 @@ async fn only_rows_that_a_correction_can_make_valid_are_set_aside() {
         (400, "out of order sample", 0),
         (500, "too old sample", 0),
     ] {
-        let response = Response::new(classify(status, text), status, text.to_owned());
+        let response = Response::parse(status, text);
         let harness = Harness::start(|_| {}, rejecting_rows(response));
 
         harness.send(Items::new("", 0..5));
@@ -270,7 +270,7 @@ async fn unknown_error_stays_within_the_budget_and_is_reported_with_its_text() {
 
     for status in [400, 500] {
         // One of five senders is invalid, so every request fails at first.
-        let failure = Response::new(classify(status, "no"), status, format!("status {status}: no"));
+        let failure = Response::parse(status, "no");
         let script = super::comparisons::failing_for_senders(0..1, failure);
         let harness = Harness::start(|config| config.queue.max_shards = 1, script);
 
@@ -304,7 +304,7 @@ async fn limit_of_the_tenant_without_a_number_is_a_large_share() {
     ];
 
     for (status, text) in errors {
-        let partial = Response::new(classify(status, text), status, text.to_owned());
+        let partial = Response::parse(status, text);
         assert_eq!(partial.outcome, Outcome::Partial(RejectedRows::Unknown));
         let harness = Harness::start(|_| {}, rejecting_rows(partial));
 
@@ -312,6 +312,6 @@ async fn limit_of_the_tenant_without_a_number_is_a_large_share() {
 
         let rejection = harness.status().heavy_rejection.unwrap();
         assert!(rejection.is_upper_bound && rejection.share == 1.0, "{rejection:?}");
-        assert_eq!(rejection.error.message, text);
+        assert_eq!(rejection.error.message, format!("status {status}: {text}"));
     }
 }

@@ -104,7 +104,8 @@ struct RememberingProtocol {
 impl RememberingProtocol {
     /// Starts an endpoint for `rows` IDs in `directory`.
     fn start(directory: &Path, rows: u32, is_accepted: fn(u32) -> bool) -> (Delivery<Items>, Arc<Self>) {
-        let disk = DiskConfig { directory: directory.to_owned(), max_bytes: None, fsync: false };
+        let disk =
+            DiskConfig { directory: directory.to_owned(), max_bytes: None, fsync: crate::SyncPolicy::Never };
         let config = Config {
             name: "test".into(),
             url: "http://receiver".into(),

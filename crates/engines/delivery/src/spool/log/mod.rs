@@ -3,6 +3,7 @@
 //!
 //! Records are numbered in write order. Reads skip the records that are also in memory.
 
+mod eviction;
 mod integrity;
 mod reading;
 pub(super) mod remainders;
@@ -41,9 +42,8 @@ pub struct Log<P: Payload> {
     directory: LockedDirectory,
     /// This log's part of the quota.
     pub(crate) account: Arc<Account>,
-    /// Whether writes are synced, so that they survive a power loss.
-    fsync: bool,
-    needs_sync: bool,
+    /// The first record that may not survive a power loss.
+    unsynced_from: Option<u64>,
     /// Oldest first.
     segments: VecDeque<Segment<P::Codec>>,
     /// Appends to the last segment.
@@ -75,12 +75,12 @@ pub struct Log<P: Payload> {
 impl<P: Payload> Log<P> {
     /// Opens and locks a directory that has a quota of `max_bytes` to itself, and creates it if it is
     /// missing. `None` selects the default quota. [`Log::recover`] must follow.
-    pub fn open(directory: &Path, max_bytes: impl Into<Option<u64>>, fsync: bool) -> io::Result<Self> {
-        Self::open_shared(directory, &Quota::new(directory, max_bytes.into())?, fsync)
+    pub fn open(directory: &Path, max_bytes: impl Into<Option<u64>>) -> io::Result<Self> {
+        Self::open_shared(directory, &Quota::new(directory, max_bytes.into())?)
     }
 
     /// Like [`Log::open`], for a directory on the volume of `quota`.
-    pub(crate) fn open_shared(directory: &Path, quota: &Arc<Quota>, fsync: bool) -> io::Result<Self> {
+    pub(crate) fn open_shared(directory: &Path, quota: &Arc<Quota>) -> io::Result<Self> {
         let directory = LockedDirectory::lock(directory)?;
         let segments = Segment::list(&directory.path)?;
         directory.make_private(&segments);
@@ -91,8 +91,7 @@ impl<P: Payload> Log<P> {
         Ok(Self {
             account: quota.open_account(&directory.path, segments.iter().map(|segment| segment.bytes).sum()),
             directory,
-            fsync,
-            needs_sync: false,
+            unsynced_from: None,
             segments: segments.into(),
             writer: None,
             reader: None,
@@ -133,6 +132,7 @@ impl<P: Payload> Log<P> {
         self.rewind();
         self.acknowledged.insert(0..self.cursor.record);
         let _ = self.remove_acknowledged(); // `save` tries again and returns the error
+        self.find_protected();
         self.load_remainders()
     }
 
@@ -154,7 +154,7 @@ impl<P: Payload> Log<P> {
     /// Returns the rows of segment `index` that are after the cursor and not in memory.
     fn unread_rows(&self, index: usize) -> u64 {
         let segment = &self.segments[index];
-        let not_to_read = self.cursor.max(segment.start).rows + segment.overtaker_rows;
+        let not_to_read = self.cursor.max(segment.start).rows + segment.overtaker_rows + segment.evicted_rows;
         if segment.is_deleted { 0 } else { self.end_of(index).rows.saturating_sub(not_to_read) }
     }
 
@@ -197,7 +197,10 @@ impl<P: Payload> Log<P> {
 
     /// Reports the size of the log to its quota, which releases the space that a failed write has reserved.
     pub(crate) fn update_account(&self) {
-        self.account.set_stored(self.bytes());
+        self.account.set_stored(
+            self.bytes(),
+            self.segments.iter().map(|segment| segment.protected_bytes.min(segment.bytes)).sum(),
+        );
     }
 
     /// Acknowledges these records, and removes the segments that are no longer needed.
@@ -257,11 +260,10 @@ impl<P: Payload> Log<P> {
     pub(crate) fn is_unsaved(&self) -> bool {
         self.saved_acknowledged.as_ref() != Some(&self.acknowledged)
             || self.checkpoint != self.end
-            || self.needs_sync
             || self.is_first_segment_obsolete()
     }
 
-    /// Saves the acknowledgements and the checkpoint if they changed, and syncs the written records.
+    /// Saves the acknowledgements and the checkpoint if they changed.
     pub fn save(&mut self) -> io::Result<()> {
         if !self.is_unsaved() {
             return Ok(());
@@ -279,12 +281,30 @@ impl<P: Payload> Log<P> {
             self.checkpoint = self.end;
         }
 
-        self.sync().and(removed)
+        removed
     }
 
-    fn sync(&mut self) -> io::Result<()> {
-        self.writer.as_ref().filter(|_| self.needs_sync).map_or(Ok(()), Writer::sync)?;
-        self.needs_sync = false;
+    /// Returns whether [`Log::sync`] would do something.
+    pub(crate) const fn is_unsynced(&self) -> bool {
+        self.unsynced_from.is_some()
+    }
+
+    /// Makes the written records survive a power loss.
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
+        let Some(first) = self.unsynced_from else { return Ok(()) };
+
+        let mut has_new_file = false;
+        for (index, segment) in self.segments.iter().enumerate() {
+            if self.end_of(index).record > first && !segment.is_deleted {
+                files::if_found(files::sync(&segment.path))?;
+                has_new_file |= segment.start.record >= first;
+            }
+        }
+        if has_new_file {
+            files::sync_directory(&self.directory.path)?;
+        }
+
+        self.unsynced_from = None;
         Ok(())
     }
 }

@@ -1,10 +1,9 @@
-//! Appends records to a log, and evicts its oldest segments to stay within the quota.
+//! Appends records to a log.
 
 use std::io;
 use std::ops::Range;
 
 use super::Log;
-use crate::budget::Admission;
 use crate::files;
 use crate::payload::Payload;
 use crate::spool::damage::Losses;
@@ -66,7 +65,8 @@ impl<P: Payload> Log<P> {
             self.open_segment()?;
             let Some(writer) = &mut self.writer else { continue };
 
-            let records = writer.encode(self.end.record, payloads.iter().map(|(payload, _)| *payload));
+            let (records, protected_bytes) =
+                writer.encode(self.end.record, payloads.iter().map(|(payload, _)| *payload));
             let bytes = records.len() as u64;
             if payloads.len() > 1 && bytes > self.account.limit() {
                 return Err(io::ErrorKind::FileTooLarge.into());
@@ -79,7 +79,10 @@ impl<P: Payload> Log<P> {
             // If the current segment was dropped, the records must be encoded again for a new one.
             if let Some((writer, segment)) = self.writer.as_mut().zip(self.segments.back_mut()) {
                 let written = writer.write(&records, segment);
-                self.needs_sync = self.fsync;
+                if written.is_ok() {
+                    segment.protected_bytes += protected_bytes;
+                }
+                self.unsynced_from.get_or_insert(self.end.record);
                 self.update_account();
                 return written.map(|()| true);
             }
@@ -92,7 +95,6 @@ impl<P: Payload> Log<P> {
         {
             return Ok(());
         }
-        self.sync()?;
         self.restore_directory()?;
 
         if let Some(unused) = self.segments.back().filter(|last| last.start.record == self.end.record) {
@@ -104,39 +106,6 @@ impl<P: Payload> Log<P> {
         let mut segment = Segment::new(&self.directory.path, self.end);
         self.writer = Some(Writer::create(&mut segment)?);
         self.segments.push_back(segment);
-        if self.fsync { files::sync_directory(&self.directory.path) } else { Ok(()) }
-    }
-
-    /// Reserves space for a write, and drops the oldest segments while the log is above its fair share.
-    fn reserve(&mut self, bytes: u64, losses: &mut Losses) -> io::Result<()> {
-        loop {
-            match self.account.reserve(bytes) {
-                Admission::Granted => return Ok(()),
-                Admission::Evict if self.has_segments() => self.drop_oldest(losses)?,
-                Admission::Evict | Admission::Full => return Err(platform::fs::storage_full_error()),
-            }
-        }
-    }
-
-    /// Drops the oldest segments while another log needs their space.
-    pub(crate) fn evict(&mut self, losses: &mut Losses) -> io::Result<()> {
-        while self.has_segments() && self.account.must_evict() {
-            self.drop_oldest(losses)?;
-        }
-        Ok(())
-    }
-
-    fn drop_oldest(&mut self, losses: &mut Losses) -> io::Result<()> {
-        let end = self.end_of(0);
-        let has_pending = self.acknowledged.count_missing(self.cursor.record..end.record) > 0;
-        let dropped = if has_pending { self.unread_rows(0) } else { 0 };
-
-        self.remove_first()?;
-        self.evicted_below = end.record;
-        losses.dropped += dropped;
-
-        self.acknowledged.insert(0..end.record); // includes the records that are now only in memory
-        let _ = self.remove_acknowledged(); // `save` tries again and returns the error
         Ok(())
     }
 }

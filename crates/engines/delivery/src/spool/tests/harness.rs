@@ -94,7 +94,7 @@ pub struct UndeliveredRows {
 impl Process {
     /// Opens the log. The spool recovers it when the caller next yields.
     pub fn start(disk: &FaultyDisk, quota: &Arc<Quota>) -> Self {
-        let log = Log::open_shared(&disk.queue(), quota, false).unwrap();
+        let log = Log::open_shared(&disk.queue(), quota).unwrap();
         let config = Config {
             name: "test".into(),
             url: "http://localhost".into(),

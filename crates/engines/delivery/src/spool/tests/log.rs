@@ -16,7 +16,7 @@ const RECORD_BYTES: usize = 44;
 const QUOTA: u64 = 8 * 10 * RECORD_BYTES as u64;
 
 fn try_open(disk: &FaultyDisk, losses: &mut Losses) -> io::Result<Log<Rows>> {
-    let mut log = Log::open(&disk.queue(), QUOTA, false)?;
+    let mut log = Log::open(&disk.queue(), QUOTA)?;
     log.recover(losses)?;
     Ok(log)
 }
@@ -55,25 +55,17 @@ fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
 }
 
 #[test]
-fn with_fsync_a_save_ends_with_a_sync_that_is_repeated_after_a_failure() {
-    let save_within = |fsync: bool, operations: usize| {
-        let disk = FaultyDisk::new(0);
-        let mut log = Log::open(&disk.queue(), QUOTA, fsync).unwrap();
-        log.recover(&mut Losses::default()).unwrap();
-        log.append(&[(&payload(0), false)], &mut Losses::default()).unwrap();
+fn sync_is_repeated_after_a_failure() {
+    let disk = FaultyDisk::new(0);
+    let mut log = open(&disk);
+    log.append(&[(&payload(0), false)], &mut Losses::default()).unwrap();
 
-        disk.set(Fault::CrashAfter(operations));
-        (log.save(), log, disk)
-    };
-    let without_sync = (0..100).find(|&operations| save_within(false, operations).0.is_ok()).unwrap();
-    assert!(save_within(true, without_sync + 1).0.is_ok());
-
-    let (saved, mut log, disk) = save_within(true, without_sync);
-    assert!(saved.is_err() && log.is_unsaved());
+    disk.set(Fault::CrashAfter(1));
+    assert!(log.sync().is_err() && log.is_unsynced());
 
     disk.set(Fault::None);
-    log.save().unwrap();
-    assert!(!log.is_unsaved());
+    log.sync().unwrap();
+    assert!(!log.is_unsynced());
 
     drop(log);
     assert_eq!(read(&mut open(&disk), &mut Losses::default()), [0]);
@@ -274,7 +266,7 @@ fn only_the_owner_can_access_new_and_existing_queues() {
 #[test]
 fn batch_that_overtook_the_backlog_is_read_only_after_a_rewind() {
     let directory = tempfile::tempdir().unwrap();
-    let mut log = Log::<Rows>::open(directory.path(), 1 << 20, false).unwrap();
+    let mut log = Log::<Rows>::open(directory.path(), 1 << 20).unwrap();
     let [old, live, newer] = [1, 2, 3].map(|time| Rows { source: 1, time, rows: 10 });
     let losses = &mut Losses::default();
 
@@ -301,7 +293,7 @@ fn log_with_remainders(directory: &Path, remaining_rows: &[usize]) -> Log<Rows> 
 }
 
 fn reopened(directory: &Path) -> Log<Rows> {
-    let mut log = Log::open(directory, 1 << 20, false).unwrap();
+    let mut log = Log::open(directory, 1 << 20).unwrap();
     log.recover(&mut Losses::default()).unwrap();
     log
 }

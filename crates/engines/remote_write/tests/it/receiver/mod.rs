@@ -376,7 +376,7 @@ pub fn with_disk(directory: &Path, change: impl FnOnce(&mut Config)) -> Config {
         config.buffer.disk = Some(DiskConfig {
             directory: directory.join("endpoint"),
             max_bytes: Some(1 << 30),
-            fsync: false,
+            fsync: remote_write::SyncPolicy::Never,
         });
         change(config);
     })

@@ -115,7 +115,7 @@ impl MockPeers {
     /// Transfers a log with 12 rows. Returns the transferred rows and those that a restart would send.
     async fn transfer(&self) -> (u64, u64) {
         let directory = tempfile::tempdir().unwrap();
-        let mut log = Log::<Row>::open(directory.path(), 1 << 20, false).unwrap();
+        let mut log = Log::<Row>::open(directory.path(), 1 << 20).unwrap();
         for row in (0..12).map(Row) {
             log.append(&[(&row, false)], &mut Losses::default()).unwrap();
         }

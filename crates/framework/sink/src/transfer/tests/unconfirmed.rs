@@ -65,7 +65,7 @@ impl FaultyPeers {
 
     /// Writes a log to `directory` and transfers it. Returns the rows that count as transferred.
     async fn transfer(&self, directory: &Path, duration: Duration) -> u64 {
-        let mut log = Log::<Row>::open(directory, 1 << 20, false).unwrap();
+        let mut log = Log::<Row>::open(directory, 1 << 20).unwrap();
         for row in (0..ROWS).map(Row) {
             log.append(&[(&row, false)], &mut Losses::default()).unwrap();
         }
@@ -151,7 +151,8 @@ impl Protocol for Recorder {
 
 /// Starts the queue in `directory`. Returns the rows that it delivers.
 async fn restart(directory: &Path) -> Vec<u64> {
-    let disk = DiskConfig { directory: directory.to_owned(), max_bytes: None, fsync: false };
+    let disk =
+        DiskConfig { directory: directory.to_owned(), max_bytes: None, fsync: delivery::SyncPolicy::Never };
     let config = Config {
         name: "test".into(),
         url: "http://127.0.0.1/".into(),

@@ -8,9 +8,11 @@ use chunk_cache::PushCache;
 use component::{
     Bridge as _, Buffering, BuildError, DropRecorder, Fanout, Flush, HealthCell, Setup, Transform,
 };
+use model::Receipt;
 use model::flow::{Consume as _, Samples, Signal as _};
 use model::stale::STALE_NAN;
 use model::{Batch, Details};
+use otlp::Temporality;
 use otlp::{Kind, Otlp, Part, ResourceGroup, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
@@ -22,10 +24,11 @@ use super::rows::{Resource, Row, Rows};
 use super::target_info::TargetInfo;
 use super::{Arguments, Prometheus, dropped, series};
 use crate::clustering::{Clustering, Owners, Ownership, RouteBy, Routed, RoutingKey};
+use crate::processor::deltatocumulative::DeltaToCumulative;
 use crate::{Consumer, Exports};
 
-const UNSUPPORTED: &str = "dropping data points that Prometheus cannot represent: deltas (convert them first with \
-     otelcol.processor.deltatocumulative) or histograms with very wide buckets";
+const UNSUPPORTED: &str = "dropping data points that Prometheus cannot represent: sums without a temporality, or \
+                           histograms with very wide buckets";
 
 /// The conversion. It is a transform so that it can be routed, but its output is `next`.
 pub(crate) struct Converter {
@@ -33,6 +36,7 @@ pub(crate) struct Converter {
     next: OnceLock<Fanout<Samples>>,
     chunks: PushCache,
     latest: LatestTimestamps,
+    totals: DeltaToCumulative,
     out_of_order: IntCounter,
     /// Shared with the instances before and after a reload, like the next two fields.
     target_info: Arc<Mutex<TargetInfo>>,
@@ -53,8 +57,8 @@ impl Transform for Converter {
     type Exports = Exports;
 
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
-        let help = "Total number of data points that Prometheus cannot represent: deltas, and histograms with \
-             very wide buckets.";
+        let help = "Total number of data points that Prometheus cannot represent: sums without a temporality, \
+                    and histograms with very wide buckets.";
         let dropped = setup.metrics().counter("collector_otelcol_unsupported_points_total", help);
         let dropped = dropped.map_err(BuildError::new)?;
         let help = "Total number of samples dropped because they were older than the latest of their series.";
@@ -64,6 +68,11 @@ impl Transform for Converter {
             next: OnceLock::new(),
             chunks: PushCache::default(),
             latest: LatestTimestamps::default(),
+            totals: DeltaToCumulative::embedded(
+                arguments.clustering.as_ref().is_none_or(|block| block.enabled),
+                key_of_deltas,
+                setup,
+            )?,
             out_of_order: out_of_order.map_err(BuildError::new)?,
             target_info: Arc::default(),
             collisions: Arc::new(Mutex::new(Collisions::new(setup)?)),
@@ -77,6 +86,7 @@ impl Transform for Converter {
 
     fn inherit(&mut self, previous: &Self) {
         self.collisions = previous.collisions.clone();
+        self.totals.inherit(&previous.totals);
         self.ownership = previous.ownership.clone();
         self.target_info = previous.target_info.clone();
         // New outputs get `target_info` with their first samples.
@@ -91,34 +101,27 @@ impl Transform for Converter {
         Exports { input }
     }
 
-    fn apply(&self, telemetry: Telemetry, _: &Fanout<Otlp>) {
-        if self.recorder.is_observed() {
-            dropped::publish_unsupported(&self.recorder, &telemetry, &self.arguments);
+    fn apply(&self, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
+        let receipt = Receipt::combine(telemetry.parts().iter().map(|part| part.receipt.clone()));
+        if telemetry.resources().any(|group| has_deltas(&group)) {
+            telemetry = self.totals.accumulate(telemetry, next);
         }
 
-        let owners = self.ownership.owners();
-        let may_collide = !self.arguments.resource_to_telemetry_conversion;
-        let mut unidentified = Vec::new();
-
-        for part in telemetry.parts() {
-            // Only this node has the data that it has pulled.
-            let is_pulled = part.origin.as_ref().is_some_and(|origin| origin.is_pulled());
-
-            for group in part.resources() {
-                match collisions::job_of(&group.resource()).filter(|_| may_collide && !is_pulled) {
-                    Some(job) => unidentified.push((job, group)),
-                    None => self.convert(&group, owners.is_shared() && !is_pulled),
-                }
-            }
-        }
-
-        if !unidentified.is_empty() {
-            let has_scope_labels = self.arguments.include_scope_labels;
-            let exports = self.collisions.lock().resolve(&unidentified, has_scope_labels);
-            self.convert_all(&exports, &owners);
-        }
+        receipt.scope(|| self.convert_request(&telemetry));
+        receipt.acknowledge();
         Otlp::acknowledge(telemetry);
     }
+}
+
+/// Returns whether any metric of a resource has delta temporality.
+pub(super) fn has_deltas(group: &ResourceGroup<'_>) -> bool {
+    let mut points = group.scopes().flat_map(|scope| scope.metrics()).filter_map(|metric| metric.points());
+    points.any(|points| points.temporality == Temporality::DELTA)
+}
+
+/// Returns the key of the node that adds up the deltas of a resource, and then resolves its collisions.
+fn key_of_deltas(resource: &otlp::Resource<'_>) -> RoutingKey {
+    collisions::job_of(resource).unwrap_or_else(|| RoutingKey::of_resource(resource))
 }
 
 impl Buffering<Otlp> for Converter {
@@ -144,9 +147,12 @@ impl Buffering<Otlp> for Converter {
     }
 }
 
-/// Only the resources that can collide are forwarded, to the owner of their job.
+/// Only the resources that can collide or have deltas are forwarded.
 impl Routed for Converter {
-    const ROUTE_BY: RouteBy = RouteBy::Key(Kind::Metrics, collisions::job_of);
+    const ROUTE_BY: RouteBy = RouteBy::Key(Kind::Metrics, |group| {
+        let resource = group.resource();
+        collisions::job_of(&resource).or_else(|| has_deltas(group).then(|| key_of_deltas(&resource)))
+    });
     type Moved = Moved;
 
     fn clustering(arguments: &Arguments) -> Option<&Clustering> {
@@ -160,6 +166,7 @@ impl Routed for Converter {
     fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<Moved> {
         let mut moved = self.collisions.lock().take_foreign(is_foreign, &self.ownership.owners());
         moved.extend(self.target_info.lock().take_foreign(is_foreign));
+        moved.extend(self.totals.take_foreign(is_foreign).into_iter().map(Moved::Total));
         moved
     }
 
@@ -172,11 +179,16 @@ impl Routed for Converter {
                     self.convert_all(&exports, &self.ownership.owners());
                 }
                 Moved::Export(_, export) => self.apply(Telemetry::from_part(Kind::Metrics, export), next),
+                Moved::Total(total) => self.totals.adopt(vec![total], next),
                 Moved::TargetInfo(_, request) => {
                     request.resources().for_each(|group| self.target_info.lock().defer(&group.resource()));
                 }
             }
         }
+    }
+
+    fn expect_missing_state(&self) {
+        self.totals.expect_missing_state();
     }
 }
 
@@ -197,9 +209,37 @@ impl Converter {
         }
 
         self.latest.sweep(self.arguments.gc_frequency);
+        self.totals.sweep();
         self.chunks.sweep(Instant::now(), self.arguments.gc_frequency);
         self.collisions.lock().sweep();
         self.target_info.lock().sweep();
+    }
+
+    fn convert_request(&self, telemetry: &Telemetry) {
+        if self.recorder.is_observed() {
+            dropped::publish_unsupported(&self.recorder, telemetry, &self.arguments);
+        }
+
+        let owners = self.ownership.owners();
+        let may_collide = !self.arguments.resource_to_telemetry_conversion;
+        let mut unidentified = Vec::new();
+
+        for part in telemetry.parts() {
+            // Only this node has the data that it has pulled.
+            let is_pulled = part.origin.as_ref().is_some_and(|origin| origin.is_pulled());
+            for group in part.resources() {
+                match collisions::job_of(&group.resource()).filter(|_| may_collide && !is_pulled) {
+                    Some(job) => unidentified.push((job, group)),
+                    None => self.convert(&group, owners.is_shared() && !is_pulled),
+                }
+            }
+        }
+
+        if !unidentified.is_empty() {
+            let has_scope_labels = self.arguments.include_scope_labels;
+            let exports = self.collisions.lock().resolve(&unidentified, has_scope_labels);
+            self.convert_all(&exports, &owners);
+        }
     }
 
     fn convert_all(&self, exports: &[Part], owners: &Owners) {
