@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // tests fail by panicking
 
 mod access_control;
+mod acknowledgments;
 mod admission;
 mod advice;
 mod aggregate_restart;
