@@ -60,9 +60,9 @@ const AREAS: &[Area] = &[
     Area {
         name: "delivery",
         packages: "delivery prometheus-components remote_write simulation sink transfer",
-        scenarios: "chain delivery_reports durability impaired_node late_return log_durability \
-                    misbehaving_endpoints out_of_order pushed_metrics queue relay released rollouts \
-                    rollouts_of_signals target_moves tenant_routing",
+        scenarios: "acknowledgments chain delivery_reports durability impaired_node late_return \
+                    log_durability misbehaving_endpoints out_of_order pushed_metrics queue relay released \
+                    rollouts rollouts_of_signals target_moves tenant_routing",
         root_tests: "registry::tests::receiver_matrix",
     },
     Area {

@@ -380,10 +380,9 @@ impl Sender {
         if parsed.outcome == Outcome::Accepted && response.status < 300 {
             parsed.message.clear();
         } else if parsed.message.is_empty() {
-            parsed.message =
-                format!("status {} {}", response.status, crate::send::excerpt(&response.body_excerpt))
-                    .trim_end()
-                    .into();
+            parsed.message = format!("status {} {}", response.status, send::excerpt(&response.body_excerpt))
+                .trim_end()
+                .into();
         }
         parsed
     }
