@@ -103,6 +103,20 @@ impl Key {
         keys.find(|key| constant_time_eq(&key.opener_proof(transcript), proof))
     }
 
+    /// Signs the description of an API request, so that a command can prove that it has the key.
+    #[must_use]
+    pub fn sign_request(&self, request: &str) -> [u8; 32] {
+        self.derive("collector API request", &[request.as_bytes()])
+    }
+
+    /// Returns whether `signature` is the result of [`Self::sign_request`] with either key.
+    #[must_use]
+    pub fn verifies_request(&self, request: &str, signature: &[u8]) -> bool {
+        let macs = std::iter::once(&self.mac).chain(&self.secondary);
+        let mut keys = macs.map(|mac| Self { mac: mac.clone(), secondary: None });
+        keys.any(|key| constant_time_eq(&key.sign_request(request), signature))
+    }
+
     /// Derives a tag from the key, a purpose (`label`) and `parts`. Each part is length-prefixed, so
     /// different lists cannot collide.
     fn derive(&self, label: &str, parts: &[&[u8]]) -> Tag {

@@ -201,6 +201,18 @@ impl Cluster {
         self.shared.inbound.reject(Some(from), RejectReason::Tls, cause);
     }
 
+    /// Returns the current key, if the cluster has one.
+    #[must_use]
+    pub fn key(&self) -> Option<Arc<Key>> {
+        self.shared.node.transport.local.key.load_full()
+    }
+
+    /// Whether peers must have the key or a certificate.
+    #[must_use]
+    pub fn authenticates_peers(&self) -> bool {
+        self.shared.config.key.is_some() || self.shared.config.tls.is_some()
+    }
+
     /// Replaces the key for future handshakes. Open streams are kept, so that a cluster can rotate its key
     /// without downtime; see [`Key`]. Has no effect in a cluster without a key, which the change would split.
     pub fn renew_key(&self, key: Key) {
