@@ -161,6 +161,14 @@ impl Tls {
     }
 }
 
+/// Reads the file of `--cluster.key-file` once.
+///
+/// # Errors
+/// The file is unreadable or contains no key.
+pub fn read_cluster_key(path: &std::path::Path) -> Result<Key> {
+    KeyFile { path: path.to_owned(), last_fingerprint: None }.read()
+}
+
 impl KeyFile {
     fn read(&mut self) -> Result<Key> {
         let display_path = self.path.display();

@@ -32,7 +32,10 @@ use crate::cli::{RunFlags, print_stderr, use_color};
 use crate::registry;
 use crate::release::{COMMIT, DATE, VERSION};
 use crate::shutdown::{SignalAction, Signals};
-use admin::{AccessControl, Api, ConnectionLimiter, Flows, Listener, Metrics, Phase, Rates, Reloader};
+use admin::{
+    AccessControl, AllowedHosts, Api, ConnectionLimiter, Flows, Listener, Metrics, Phase, Rates, Reloader,
+};
+pub(crate) use credentials::read_cluster_key;
 use self_telemetry::budget::Monitor;
 use self_telemetry::logging::Logging;
 use self_telemetry::scale::{LoadMetric, Node};
@@ -143,8 +146,7 @@ impl App {
         let clustering = clustering::start(&self.options, address, metrics.registry())?;
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
         let targets = TargetRegistry::default();
-        let gate = admin::gate::Gate::with_prefix(&self.options.flags.ui_path_prefix);
-        let access_control = AccessControl { gate, ..AccessControl::default() };
+        let access_control = access_control(&self.options.flags, address);
         let cardinality = admin::Cardinality::default();
         let dead_letters = delivery::DeadLetterRegistry::default();
         dead_letters.register_metrics(metrics.registry())?;
@@ -180,7 +182,6 @@ impl App {
             node,
             metrics,
             phase: phase.clone(),
-            is_loopback: address.ip().is_loopback(),
             peer_timeout: admin::PEER_QUERY_TIMEOUT,
             support_bundle_enabled: !flags.disable_support_bundle,
             data_runtime: self.data.clone(),
@@ -206,6 +207,7 @@ impl App {
             clustering,
             limiter,
             access_control,
+            controller.clone(),
         );
         let server = tokio::spawn(listener.serve(socket, stopped));
         tracing::info!(address = %address, version = VERSION, "listening");
@@ -389,6 +391,18 @@ impl App {
         .with_review(config_lint::review);
         let _ = controller_cell.set(controller.clone()); // only set here
         Ok(controller)
+    }
+}
+
+/// Configures the access to the listener at `address`.
+fn access_control(flags: &RunFlags, address: std::net::SocketAddr) -> AccessControl {
+    let names = flags.allowed_hosts.iter().chain([&flags.listen_addr]).map(String::as_str);
+
+    AccessControl {
+        gate: admin::gate::Gate::with_prefix(&flags.ui_path_prefix),
+        mode: flags.access,
+        hosts: if address.ip().is_loopback() { AllowedHosts::only(names) } else { AllowedHosts::default() },
+        ..AccessControl::default()
     }
 }
 

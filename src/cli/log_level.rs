@@ -9,6 +9,7 @@ use http::Method;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::cluster_key::ClusterKey;
 use super::flags::go_duration;
 use super::server::{self, DEFAULT_SERVER};
 
@@ -26,6 +27,8 @@ pub struct LogLevel {
     /// Address of the collector on this machine: HOST[:PORT], or the URL of its UI
     #[arg(long, env = "COLLECTOR_SERVER", default_value = DEFAULT_SERVER, value_name = "HOST:PORT|URL")]
     server: String,
+    #[command(flatten)]
+    key: ClusterKey,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -56,8 +59,13 @@ impl LogLevel {
                 (Method::PUT, format!("?level={}&for={duration}", level.get_name()))
             }
         };
-        let response =
-            server::request(&self.server, method, &format!("/-/log-level{query}"), REQUEST_TIMEOUT)?;
+        let response = server::request(
+            &self.server,
+            &self.key,
+            method,
+            &format!("/-/log-level{query}"),
+            REQUEST_TIMEOUT,
+        )?;
 
         match serde_json::from_str::<Value>(&response.text) {
             Ok(body) if response.status.is_success() => Ok(body),

@@ -2,6 +2,7 @@
 //! for success, 1 for a failure, 2 for a usage error.
 
 mod cluster;
+mod cluster_key;
 mod compare;
 mod convert;
 mod demo;

@@ -7,6 +7,7 @@ use anyhow::{Result, bail};
 use clap::Args;
 use http::{Method, StatusCode};
 
+use super::cluster_key::ClusterKey;
 use super::server::{self, DEFAULT_SERVER};
 
 /// Below Docker's default timeout for a health check, so that its log has the cause.
@@ -17,11 +18,13 @@ pub struct Ready {
     /// Address of the collector: HOST[:PORT], or its URL
     #[arg(long, env = "COLLECTOR_SERVER", hide_env_values = true, default_value = DEFAULT_SERVER, value_name = "HOST:PORT|URL")]
     server: String,
+    #[command(flatten)]
+    key: ClusterKey,
 }
 
 impl Ready {
     pub fn execute(self) -> Result<ExitCode> {
-        let response = server::request(&self.server, Method::GET, "/-/ready", REQUEST_TIMEOUT)?;
+        let response = server::request(&self.server, &self.key, Method::GET, "/-/ready", REQUEST_TIMEOUT)?;
 
         match response.status {
             StatusCode::OK => println!("{}", response.text),

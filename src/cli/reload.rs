@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, bail};
 use clap::Args;
 use http::{Method, StatusCode};
 
+use super::cluster_key::ClusterKey;
 use super::print_stderr;
 use super::server::{self, DEFAULT_SERVER};
 use crate::app::loopback_address;
@@ -25,6 +26,8 @@ pub struct Reload {
     /// Process ID of the collector on Linux; without --server, it gets SIGHUP if it does not accept the request
     #[arg(long, value_parser = clap::value_parser!(i32).range(1..))]
     pid: Option<i32>,
+    #[command(flatten)]
+    key: ClusterKey,
 }
 
 /// What the collector reports about a reload.
@@ -57,7 +60,7 @@ impl Reload {
             (None, Some(pid)) => address_of(pid).context("failed to find the address of --pid")?,
             (None, None) => DEFAULT_SERVER.to_owned(),
         };
-        let response = server::request(&server, Method::POST, "/-/reload", REQUEST_TIMEOUT)?;
+        let response = server::request(&server, &self.key, Method::POST, "/-/reload", REQUEST_TIMEOUT)?;
 
         match response.status {
             StatusCode::OK => Ok(Outcome::Loaded(response.text)),

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use http::{Method, StatusCode};
 use net::{Client, ClientOptions, HttpClientConfig, read_body};
 
-use super::cluster::client::base_url;
+use super::cluster::client::{base_url, denial};
+use super::cluster_key::ClusterKey;
 
 /// The default of `--server`.
 pub const DEFAULT_SERVER: &str = "127.0.0.1:12345";
@@ -24,10 +25,11 @@ pub struct Response {
 impl Response {
     /// Explains a response that does not come from the requested route.
     pub fn unexpected(&self) -> anyhow::Error {
+        if let Some(denial) = denial(self.status, &self.text) {
+            return denial;
+        }
+
         match self.status {
-            StatusCode::UNAUTHORIZED => {
-                anyhow!("--server requires valid credentials: use --server http://USER:PASSWORD@HOST:PORT")
-            }
             StatusCode::BAD_REQUEST if self.text.is_empty() => {
                 anyhow!("--server requires TLS: use --server https://HOST:PORT")
             }
@@ -40,9 +42,16 @@ impl Response {
 }
 
 /// Sends a request without a body. Errors omit `server`, because a URL may contain a password.
-pub fn request(server: &str, method: Method, path: &str, timeout: Duration) -> Result<Response> {
+pub(super) fn request(
+    server: &str,
+    key: &ClusterKey,
+    method: Method,
+    path: &str,
+    timeout: Duration,
+) -> Result<Response> {
     let request = http::Request::builder().method(method).uri(format!("{}{path}", base_url(server)));
-    let request = request.body(Bytes::new().into()).context("--server must be HOST:PORT or a URL")?;
+    let mut request = request.body(Bytes::new().into()).context("--server must be HOST:PORT or a URL")?;
+    key.sign(&mut request)?;
     let options = ClientOptions { timeout: Some(timeout), ..ClientOptions::default() };
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -36,7 +36,7 @@ impl RunningCollector {
         Self::start_with_flags(dir, config, &[]).await
     }
 
-    async fn start_with_flags(dir: &Path, config: &str, flags: &[&str]) -> Self {
+    pub(crate) async fn start_with_flags(dir: &Path, config: &str, flags: &[&str]) -> Self {
         let path = dir.join("config.alloy");
         std::fs::write(&path, config).unwrap();
         let address = format!("127.0.0.1:{}", free_port());

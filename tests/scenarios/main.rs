@@ -13,6 +13,8 @@ mod backends;
 mod browser;
 mod browser_cluster;
 mod browser_playground;
+#[cfg(target_os = "linux")]
+mod callers;
 mod cardinality;
 mod certificate_parity;
 mod chain;

@@ -15,6 +15,7 @@ use serde_json::{Map, Value};
 use super::array_reader::ArrayReader;
 use super::table::printable;
 use super::target_list::{DroppedTarget, TargetList};
+use crate::cli::cluster_key::ClusterKey;
 
 /// The default port, as in Alloy.
 const DEFAULT_PORT: u16 = 12345;
@@ -35,6 +36,8 @@ pub(in crate::cli) struct ClientArgs {
     /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Table)]
     pub(super) output: Output,
+    #[command(flatten)]
+    key: ClusterKey,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -93,7 +96,12 @@ impl std::error::Error for NotFound {}
 impl ClientArgs {
     /// Returns the client for a command that has its own flags.
     pub(in crate::cli) fn for_server(server: &str) -> Self {
-        Self { server: server.to_owned(), output: Output::Json }
+        Self { server: server.to_owned(), output: Output::Json, key: ClusterKey::default() }
+    }
+
+    /// Makes the client authenticate with the cluster key, if there is one.
+    pub(in crate::cli) fn with_key(self, key: &ClusterKey) -> Self {
+        Self { key: key.clone(), ..self }
     }
 
     /// Formats a response as a table or as JSON, according to `--output`.
@@ -224,11 +232,12 @@ impl ClientArgs {
         timeout: Duration,
     ) -> Result<http::Response<ResponseBody>> {
         let url = format!("{}{path}", base_url(&self.server));
-        let request = http::Request::builder()
+        let mut request = http::Request::builder()
             .method(method)
             .uri(&url)
             .body(body.into())
             .context("--server must be HOST:PORT or a URL")?;
+        self.key.sign(&mut request)?;
         let response = tokio::time::timeout(timeout, client.send(request)).await;
         let response = response.map_err(|_| {
             anyhow!(
@@ -251,7 +260,8 @@ impl ClientArgs {
 
         match message {
             Some(message) => bail!("{message}"),
-            None => bail!("--server responded with {status} for {path}"),
+            None => Err(denial(status, &String::from_utf8_lossy(&body))
+                .unwrap_or_else(|| anyhow!("--server responded with {status} for {path}"))),
         }
     }
 
@@ -291,6 +301,21 @@ pub(super) fn escape_json(json: String) -> String {
     json.chars()
         .map(|c| if is_unescaped(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() })
         .collect()
+}
+
+/// Explains a response that denies access. The text of a collector states how to get it.
+pub(in crate::cli) fn denial(status: http::StatusCode, text: &str) -> Option<anyhow::Error> {
+    match status {
+        http::StatusCode::UNAUTHORIZED => Some(anyhow!(
+            "--server requires valid credentials: use --server http://USER:PASSWORD@HOST:PORT, or \
+             --cluster.key-file"
+        )),
+        http::StatusCode::FORBIDDEN => {
+            let reason = printable(text.lines().next().unwrap_or_default());
+            Some(anyhow!("--server responded with {status}: {reason}"))
+        }
+        _ => None,
+    }
 }
 
 fn not_a_collector(path: &str) -> anyhow::Error {
@@ -334,7 +359,7 @@ pub(super) mod tests {
     }
 
     fn client_args(server: String) -> ClientArgs {
-        ClientArgs { server, output: Output::Json }
+        ClientArgs::for_server(&server)
     }
 
     #[test]

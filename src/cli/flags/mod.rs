@@ -31,6 +31,23 @@ pub struct RunFlags {
         value_name = "HOST:PORT"
     )]
     pub listen_addr: String,
+    /// Clients that may use the UI and API without credentials: `open` for all, or `local`, which limits other
+    /// hosts to health checks, /metrics, the scaling signal and prometheus.expose
+    #[arg(
+        long = "server.http.access",
+        env = "COLLECTOR_SERVER_HTTP_ACCESS",
+        default_value = "open",
+        value_name = "MODE"
+    )]
+    pub access: admin::AccessMode,
+    /// Comma-separated host names that a loopback listener accepts besides localhost, such as that of a proxy
+    #[arg(
+        long = "server.http.allowed-hosts",
+        env = "COLLECTOR_SERVER_HTTP_ALLOWED_HOSTS",
+        value_delimiter = ',',
+        value_name = "NAMES"
+    )]
+    pub allowed_hosts: Vec<String>,
     /// In-memory address at which components reach this collector's own listener
     #[arg(
         long = "server.http.memory-addr",
@@ -236,6 +253,11 @@ impl RunFlags {
         self.foreign.check()?;
         self.conversion.check()?;
         self.cluster.check()?;
+        if let Some(host) = self.allowed_hosts.iter().find(|host| host.contains(['/', '*'])) {
+            bail!(
+                "--server.http.allowed-hosts has {host:?}; list host names, without a scheme or a wildcard"
+            );
+        }
         if self.memory_limit.is_some_and(|bytes| bytes < MIN_LIMIT) {
             bail!(
                 "--memory.limit must be at least {}MiB; raise it, or remove it to detect the limit",

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::discover::Filter;
 use crate::cli::cluster::client::ClientArgs;
+use crate::cli::cluster_key::ClusterKey;
 
 const PATH: &str = "/api/v1/cluster/dead-letters";
 /// Longer than a node waits for its peers.
@@ -22,6 +23,8 @@ pub struct Server {
     /// The running collector, or any node of its cluster: HOST, HOST:PORT, or the URL of its UI
     #[arg(long, default_value = "127.0.0.1:12345", value_name = "HOST:PORT|URL", env = "COLLECTOR_SERVER")]
     server: String,
+    #[command(flatten)]
+    key: ClusterKey,
 }
 
 /// Dead-letter queues, in the format of `--output json`.
@@ -58,7 +61,7 @@ impl Server {
             .finish();
         let path = if query.is_empty() { path.to_owned() } else { format!("{path}?{query}") };
 
-        let client = ClientArgs::for_server(&self.server);
+        let client = ClientArgs::for_server(&self.server).with_key(&self.key);
         let ApiResponse { data, mut warnings } =
             client.send(method, &path, Bytes::new(), REQUEST_TIMEOUT).await?;
 

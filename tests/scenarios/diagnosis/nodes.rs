@@ -51,6 +51,10 @@ struct Rig {
 
 impl Rig {
     async fn start() -> Self {
+        Self::start_with(Vec::new()).await
+    }
+
+    async fn start_with(arguments: Vec<String>) -> Self {
         let write_status = Arc::new(AtomicU16::new(204));
         let status = write_status.clone();
         let server = Server::start(move |request| match request.uri().path() {
@@ -64,7 +68,8 @@ impl Rig {
         .await;
 
         let config = CONFIG.replace("SERVER", &server.address().to_string());
-        let options = ClusterOptions { nodes: 2, ..ClusterOptions::new(collector(), config.clone()) };
+        let options =
+            ClusterOptions { nodes: 2, arguments, ..ClusterOptions::new(collector(), config.clone()) };
         Self { cluster: LocalCluster::start(options).await.unwrap(), config, write_status, server }
     }
 }
@@ -86,8 +91,23 @@ async fn wait_for_event(node: &Node, what: &str, has_ended: bool) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn target_of_another_node_can_be_inspected() {
+async fn peer_without_a_key_cannot_fetch_a_response() {
     let rig = Rig::start().await;
+    let [first, second] = [0, 1].map(|index| rig.cluster.node(index).unwrap());
+    let response =
+        first.url(&format!("/debug/response?node={}&pool=prometheus.scrape.shared&key=1", second.name()));
+
+    wait_until("the owner rejects the request", TIMEOUT, || async {
+        get(&response).await.1.contains("the cluster has no key")
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn target_of_another_node_can_be_inspected() {
+    let key_file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&key_file, "0123456789abcdef").unwrap();
+    let rig = Rig::start_with(vec![format!("--cluster.key-file={}", key_file.path().display())]).await;
     let mut nodes = rig.cluster.nodes();
     // The comparison for duplicates comes long after the handovers to the second node.
     wait_for_event(&nodes[0], "the same series", false).await;

@@ -1,6 +1,7 @@
 //! The HTTP server for the UI, API, `/metrics`, health checks and cluster streams. It runs on the control
 //! runtime, and moves slow work to the data runtime.
 
+mod access;
 mod advice;
 mod api;
 mod dead_ends;
@@ -25,6 +26,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use serde_json::{Value, json};
 
+pub use access::{AccessControl, AccessMode, AllowedHosts, sign_request};
+use access::{Caller, Right};
 pub use api::cardinality::Cardinality;
 pub use api::components::call_component;
 pub use api::configuration::{Flag, FlagSource};
@@ -48,7 +51,7 @@ use api::{
 pub use dead_ends::DeadEnds;
 pub use listener::connection_limit::ConnectionLimiter;
 use listener::request_tracing;
-pub use listener::{AccessControl, Listener, bind, gate};
+pub use listener::{Listener, bind, gate};
 pub use membership::Clustering;
 pub use reload::Reloader;
 pub use ui::is_display_control;
@@ -121,8 +124,6 @@ pub struct Api {
     pub metrics: Arc<Metrics>,
     /// The lifecycle phase.
     pub phase: Phase,
-    /// Whether the listener is bound to a loopback address.
-    pub is_loopback: bool,
     /// Whether support bundles are enabled.
     pub support_bundle_enabled: bool,
     /// The runtime for slow work.
@@ -304,10 +305,9 @@ async fn healthy(State(api): State<Api>) -> Response {
 
 /// Reloads the configuration. Responds with 200, or with 400 and the errors, in which case the old
 /// configuration keeps running. Cross-origin browser requests are rejected.
-async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Response {
-    if is_cross_origin(&headers, &uri) {
-        return (StatusCode::FORBIDDEN, "cross-origin requests cannot reload the configuration\n")
-            .into_response();
+async fn reload(State(api): State<Api>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+    if let Err(denial) = caller.require(Right::Reload, &api.controller) {
+        return denial.into_response();
     }
     let response =
         run_on_data_runtime(&api.data_runtime, async move { api.reloader.reload("/-/reload").await }).await;
@@ -326,20 +326,6 @@ async fn reload(State(api): State<Api>, uri: Uri, headers: HeaderMap) -> Respons
         }
         Some(Err(error)) => (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response(),
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
-    }
-}
-
-/// Whether this is a cross-origin browser request. Browsers send `Sec-Fetch-Site` only to localhost and over
-/// TLS (<https://w3c.github.io/webappsec-fetch-metadata/#sec-fetch-site-header>), and `Origin` with every
-/// POST.
-fn is_cross_origin(headers: &HeaderMap, uri: &Uri) -> bool {
-    let header = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or_default());
-    match (header("sec-fetch-site"), header("origin")) {
-        (Some(site), _) => !["same-origin", "none"].contains(&site),
-        (None, Some(origin)) => {
-            origin.split_once("://").is_none_or(|(_, host)| host != watch::request_host(headers, uri))
-        }
-        (None, None) => false,
     }
 }
 
@@ -395,28 +381,4 @@ async fn run_on_data_runtime<T: Send + 'static>(
 ) -> Option<T> {
     let handle = data.clone();
     data.spawn_blocking(move || handle.block_on(work)).await.ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn cross_origin_browser_requests_are_detected() {
-        for (name, value, is_rejected) in [
-            ("user-agent", "curl", false),
-            ("sec-fetch-site", "same-origin", false),
-            ("sec-fetch-site", "none", false),
-            ("sec-fetch-site", "same-site", true),
-            ("sec-fetch-site", "cross-site", true),
-            ("origin", "http://node:12345", false),
-            ("origin", "http://node:3000", true),
-            ("origin", "null", true),
-        ] {
-            let mut headers = HeaderMap::new();
-            headers.insert(header::HOST, "node:12345".parse().unwrap());
-            headers.insert(name, value.parse().unwrap());
-            assert_eq!(is_cross_origin(&headers, &Uri::from_static("/-/reload")), is_rejected, "{value}");
-        }
-    }
 }

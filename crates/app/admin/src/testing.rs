@@ -1,5 +1,6 @@
 //! A standalone node with real Prometheus and discovery components, for this crate's tests.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,11 +59,26 @@ fn api_with(families: Families, name: &str, storage: &Path, targets: TargetRegis
         cardinality: crate::Cardinality::default(),
         metrics: Arc::new(Metrics::new("", "", "").unwrap()),
         phase: crate::Phase::default(),
-        is_loopback: true,
         peer_timeout: crate::PEER_QUERY_TIMEOUT,
         support_bundle_enabled: true,
         data_runtime: Handle::current(),
     }
+}
+
+/// Returns the paths of the router, with `x` for each parameter. Only its debug output lists them.
+pub fn router_paths(base: &str) -> BTreeSet<String> {
+    let storage = tempfile::tempdir().unwrap();
+    let api = api("node", storage.path(), TargetRegistry::default());
+    let description = format!("{:?}", crate::routes(api, base, crate::Pprof::Enabled));
+
+    let (routes, _) = description.split_once("fallback_router").unwrap();
+    let patterns = routes.split('"').filter(|text| text.starts_with('/'));
+    let paths: BTreeSet<String> = patterns
+        .map(|pattern| pattern.split_once('{').map_or(pattern.to_owned(), |(start, _)| format!("{start}x")))
+        .collect();
+
+    assert!(paths.contains("/-/support") && paths.contains(&format!("{base}/component/x")), "{description}");
+    paths
 }
 
 /// A node that runs a configuration.
@@ -122,8 +138,9 @@ impl TestNode {
         self.api.controller.components().into_iter().find(|info| info.id == id).unwrap().health
     }
 
-    /// Sends a request to the node's routes.
-    pub async fn request(&self, request: Request<Body>) -> (StatusCode, String) {
+    /// Sends a request to the node's routes, as the collector's own user.
+    pub async fn request(&self, mut request: Request<Body>) -> (StatusCode, String) {
+        request.extensions_mut().insert(crate::Caller::OWNER);
         let response =
             crate::routes(self.api.clone(), "", crate::Pprof::Disabled).oneshot(request).await.unwrap();
         let status = response.status();

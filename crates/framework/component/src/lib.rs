@@ -70,7 +70,7 @@ pub use registration::{Host, Registration, TestDoubles, is_same_or_subcomponent}
 pub use relabel::{RelabelRules, RuleBlock, RuleUsage};
 pub use replicas::{Input, Related, Replicas};
 pub use self_metrics::Metrics;
-pub use serve::{ComponentHttp, HttpReply, HttpRequest};
+pub use serve::{ComponentHttp, HttpReply, HttpRequest, Requester};
 pub use services::Services;
 pub use sharing::{Clustering, Sharing};
 pub use state_limit::{StateCharge, StateLimit};

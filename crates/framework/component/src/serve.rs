@@ -14,6 +14,18 @@ pub type HttpRequest = http::Request<Bytes>;
 /// A fully buffered response.
 pub type HttpReply = http::Response<Bytes>;
 
+/// The sender of an [`HttpRequest`], in its extensions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Requester {
+    /// A component of this collector, whose requests the configuration and discovery determine.
+    Component,
+    /// Root or the collector's own user, on this host.
+    Owner,
+    /// Any other client.
+    #[default]
+    Other,
+}
+
 /// Handles a component's HTTP requests. The prefix `/api/v0/component/<id>` is stripped from the request
 /// path.
 pub trait ComponentHttp: Send + Sync {

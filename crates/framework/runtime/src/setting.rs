@@ -125,8 +125,8 @@ pub struct LoggingConfig {
 /// The `livedebugging` block, which controls live debugging in the UI.
 #[derive(Clone, Debug, PartialEq, Block)]
 struct LiveDebugging {
-    /// Whether the UI can display the data that passes through components. Without this block, live debugging
-    /// is enabled only if the UI is reachable from the local machine alone.
+    /// Whether the UI can display the data that passes through components. Without this block, only root
+    /// and the collector's own user can use live debugging, through localhost on Linux.
     enabled: bool,
 }
 

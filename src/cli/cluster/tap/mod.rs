@@ -149,7 +149,9 @@ impl<'a> Printer<'a> {
             return Ok(());
         }
 
-        result?;
+        result.context(
+            "the stream broke off, because the node is unreachable or its credentials have changed",
+        )?;
         bail!("the stream ended because the component or the node stopped, or live debugging was disabled")
     }
 

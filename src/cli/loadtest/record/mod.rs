@@ -16,6 +16,7 @@ use serde::de::IgnoredAny;
 
 use super::{output_file, write_file};
 use crate::cli::cluster::client::{ClientArgs, base_url};
+use crate::cli::cluster_key::ClusterKey;
 use crate::cli::server::DEFAULT_SERVER;
 use groups::{ActiveTarget, Grouper};
 
@@ -24,6 +25,8 @@ pub(super) struct Record {
     /// Any node of a cluster, or a Prometheus
     #[arg(long, default_value = DEFAULT_SERVER, value_name = "HOST:PORT|URL")]
     server: String,
+    #[command(flatten)]
+    key: ClusterKey,
     /// File to write, or - for standard output
     #[arg(long, value_name = "FILE", default_value = "fleet.json.gz", value_parser = output_file)]
     out: PathBuf,
@@ -76,7 +79,7 @@ impl Record {
     }
 
     async fn record(&self) -> Result<Recording> {
-        let client = ClientArgs::for_server(&self.server);
+        let client = ClientArgs::for_server(&self.server).with_key(&self.key);
         let (config, sizes) = match client.get_data::<ServerConfig>("/api/v1/status/config").await {
             Ok(prometheus) => (prometheus.yaml, query_sizes(&client).await),
             Err(_) => {
@@ -107,7 +110,7 @@ impl Record {
 
         if !self.no_pages {
             eprintln!("Reading the pages of {} targets", drafts.len());
-            drafts = pages::read_all(&base_url(&self.server), drafts).await?;
+            drafts = pages::read_all(&base_url(&self.server), &self.key, drafts).await?;
         }
         for job in
             BTreeSet::from_iter(drafts.iter().filter(|draft| !draft.is_sized).map(|draft| &draft.group.job))

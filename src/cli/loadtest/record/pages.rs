@@ -11,6 +11,7 @@ use net::{Client, ClientOptions, HttpClientConfig, read_body};
 use tokio::sync::Semaphore;
 
 use super::groups::Draft;
+use crate::cli::cluster_key::ClusterKey;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The time between the two scrapes, in which busy counters change.
@@ -26,8 +27,8 @@ const CONCURRENT_OWNER_REQUESTS: usize = 2;
 const IN_MEMORY_HOST: &str = "alloy.internal";
 
 /// Replaces the built-in page of each group whose target responds. `server` is a base URL.
-pub(super) async fn read_all(server: &str, drafts: Vec<Draft>) -> Result<Vec<Draft>> {
-    let reader = Arc::new(PageReader::new(server)?);
+pub(super) async fn read_all(server: &str, key: &ClusterKey, drafts: Vec<Draft>) -> Result<Vec<Draft>> {
+    let reader = Arc::new(PageReader::new(server, key)?);
     let capacity = Arc::new(Semaphore::new(CONCURRENT_SERIES));
 
     let mut tasks = Vec::new();
@@ -80,14 +81,16 @@ struct PageReader {
     client: Client,
     /// The base URL of `--server`.
     server: String,
+    key: ClusterKey,
     owner_requests: Semaphore,
 }
 
 impl PageReader {
-    fn new(server: &str) -> Result<Self> {
+    fn new(server: &str, key: &ClusterKey) -> Result<Self> {
         Ok(Self {
             client: Client::new(&HttpClientConfig::default(), ClientOptions::default())?,
             server: server.to_owned(),
+            key: key.clone(),
             owner_requests: Semaphore::new(CONCURRENT_OWNER_REQUESTS),
         })
     }
@@ -127,7 +130,9 @@ impl PageReader {
         let (status, page) = response.context("its owner did not respond")?;
 
         if status == StatusCode::FORBIDDEN {
-            bail!("its owner reads it only with `livedebugging {{ enabled = true }}`");
+            bail!(
+                "its owner reads it only for its own user on localhost, or with `livedebugging {{ enabled = true }}`"
+            );
         }
 
         let first_line = page.split(|byte| *byte == b'\n').next().unwrap_or_default();
@@ -161,9 +166,13 @@ impl PageReader {
 
     async fn get(&self, url: &str) -> Result<(StatusCode, Bytes)> {
         let request = http::Request::get(url).header(http::header::ACCEPT, "text/plain;version=0.0.4");
+        let mut request = request.body(Bytes::new().into())?;
+        if url.strip_prefix(&self.server).is_some_and(|path| path.starts_with('/')) {
+            self.key.sign(&mut request)?;
+        }
 
         let exchange = async {
-            let response = self.client.send(request.body(Bytes::new().into())?).await?;
+            let response = self.client.send(request).await?;
             let status = response.status();
             anyhow::Ok((status, read_body(response, MAX_PAGE_BYTES).await?))
         };
@@ -189,7 +198,7 @@ mod tests {
         let mut draft = Draft::default();
         draft.url = url.replace("NODE", &node.address().to_string());
         draft.owner_query = Some("node=a".to_owned());
-        Ok(PageReader::new(&node.url(""))?.read(&draft).await?.series())
+        Ok(PageReader::new(&node.url(""), &ClusterKey::default())?.read(&draft).await?.series())
     }
 
     #[tokio::test]

@@ -9,11 +9,13 @@ use axum::http::request::Parts;
 use axum::http::{StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use cluster::{LostNode, Peer};
+use component::Requester;
 use futures_util::future::BoxFuture;
 use runtime::Controller;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
+use crate::access::Caller;
 use crate::{Api, error_response, respond_on_data_runtime, response_stream, run_on_data_runtime};
 
 /// The number of displayed digits of a configuration hash, enough to distinguish those in a cluster.
@@ -157,6 +159,7 @@ pub fn call_component(
     *forwarded.uri_mut() = with_path(&request.uri, &subpath)?;
     *forwarded.method_mut() = request.method.clone();
     *forwarded.headers_mut() = request.headers.clone();
+    forwarded.extensions_mut().insert(Requester::Component);
     let data = data.clone();
     Some(Box::pin(async move {
         let response = run_on_data_runtime(&data, async move { handler.call(forwarded).await }).await;
@@ -174,7 +177,12 @@ fn with_path(uri: &Uri, path: &str) -> Option<Uri> {
 }
 
 /// Forwards a request below a component's path to the component.
-pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Request) -> Response {
+pub async fn proxy(
+    State(api): State<Api>,
+    caller: Caller,
+    Path(rest): Path<String>,
+    request: Request,
+) -> Response {
     let Some((handler, subpath)) = api.controller.http_handler(&rest) else {
         return (StatusCode::NOT_FOUND, "no such component, or it has no HTTP handler\n").into_response();
     };
@@ -190,6 +198,7 @@ pub async fn proxy(State(api): State<Api>, Path(rest): Path<String>, request: Re
         Some(uri) => parts.uri = uri,
         None => return StatusCode::BAD_REQUEST.into_response(),
     }
+    parts.extensions.insert(caller.requester());
     let request: http::Request<Bytes> = Request::from_parts(parts, body);
     match run_on_data_runtime(&api.data_runtime, async move { handler.call(request).await }).await {
         Some(response) => response.map(Body::from),

@@ -1,20 +1,17 @@
 //! `/api/v1/cluster/dead-letters`: the amounts, sources and reasons of rejected data on all nodes, and its
 //! replay. No route returns the data itself.
 
-use std::net::SocketAddr;
-
+use axum::Json;
 use axum::extract::{RawQuery, State};
-use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use axum::{Extension, Json};
 use cluster::PeerCall;
 use delivery::{DeadLetterRegistry, DeadLetterSummary, EndpointId, ReplayReport};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::access::{Caller, Right};
 use crate::api::peer_query::{self, MissingNode, NodeQuery};
-use crate::api::{log_level, watch};
-use crate::{Api, bad_request, error_response, is_cross_origin, respond_on_data_runtime, success};
+use crate::{Api, bad_request, respond_on_data_runtime, success};
 
 /// The dead-letter queue of an endpoint on one node, in the format of the API and of the peer response.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -110,29 +107,12 @@ pub(crate) async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> R
 }
 
 /// Handles `POST /api/v1/cluster/dead-letters/replay`.
-pub(crate) async fn replay(
-    State(api): State<Api>,
-    Extension(client): Extension<SocketAddr>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
-    if !may_replay(client, &uri, &headers, api.controller.live_debugging()) {
-        let reason = "a replay can be started only through localhost, unless live debugging is enabled, and \
-                      never by another web site; run `collector queue replay` on the collector's machine or in \
-                      its pod";
-        return error_response(StatusCode::FORBIDDEN, "forbidden", reason);
+pub(crate) async fn replay(State(api): State<Api>, caller: Caller, RawQuery(query): RawQuery) -> Response {
+    if let Err(denial) = caller.require(Right::Replay, &api.controller) {
+        return denial.into_response();
     }
 
-    respond(api, uri.query(), DeadLetterRequest { replay: true, ..DeadLetterRequest::default() }).await
-}
-
-/// A pod listens on all addresses, so this checks the client's address where live debugging checks the
-/// listener's. The host name prevents DNS rebinding.
-fn may_replay(client: SocketAddr, uri: &Uri, headers: &HeaderMap, live_debugging: Option<bool>) -> bool {
-    let is_local =
-        log_level::is_local(client.ip(), headers) && watch::is_local(&watch::request_host(headers, uri));
-
-    (is_local || live_debugging == Some(true)) && !is_cross_origin(headers, uri)
+    respond(api, query.as_deref(), DeadLetterRequest { replay: true, ..DeadLetterRequest::default() }).await
 }
 
 async fn respond(api: Api, query: Option<&str>, mut request: DeadLetterRequest) -> Response {
@@ -151,29 +131,4 @@ async fn respond(api: Api, query: Option<&str>, mut request: DeadLetterRequest) 
         Json(success(json!({ "queues": queues }), warnings)).into_response()
     })
     .await
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn replay_needs_a_local_client_or_live_debugging() {
-        for (client, (name, value), live_debugging, expected) in [
-            ("127.0.0.1:1", ("accept", "*/*"), None, true),
-            ("192.0.2.1:1", ("accept", "*/*"), None, false),
-            ("192.0.2.1:1", ("host", "collector.example"), Some(true), true),
-            ("127.0.0.1:1", ("host", "collector.example"), None, false),
-            ("127.0.0.1:1", ("x-forwarded-for", "192.0.2.1"), Some(false), false),
-            ("127.0.0.1:1", ("origin", "http://other.example"), Some(true), false),
-        ] {
-            let mut headers = HeaderMap::new();
-            headers.insert("host", "localhost:12345".parse().unwrap());
-            headers.insert(name, value.parse().unwrap());
-
-            let is_allowed =
-                may_replay(client.parse().unwrap(), &Uri::from_static("/"), &headers, live_debugging);
-            assert_eq!(is_allowed, expected, "{client} {name}");
-        }
-    }
 }

@@ -18,15 +18,19 @@ pub(crate) async fn as_json(response: Response) -> Response {
     if !is_text || !(status.is_client_error() || status.is_server_error()) {
         return response;
     }
+    let challenge = response.headers().get(header::WWW_AUTHENTICATE).cloned();
     let text = axum::body::to_bytes(response.into_body(), MAX_TEXT_BYTES).await.unwrap_or_default();
     let error =
         String::from_utf8_lossy(&text).trim().replacen(QUERY_ERROR_PREFIX, "invalid query string: ", 1);
     let kind = match status {
+        StatusCode::UNAUTHORIZED => "unauthorized",
         StatusCode::FORBIDDEN => "forbidden",
         StatusCode::NOT_FOUND => "not_found",
         StatusCode::SERVICE_UNAVAILABLE => "unavailable",
         status if status.is_server_error() => "internal",
         _ => "bad_data",
     };
-    error_response(status, kind, &error)
+    let mut response = error_response(status, kind, &error);
+    response.headers_mut().extend(challenge.map(|value| (header::WWW_AUTHENTICATE, value)));
+    response
 }

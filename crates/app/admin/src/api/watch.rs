@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use axum::body::Body;
 use axum::extract::{Path, Query, State};
-use axum::http::header::{CONTENT_TYPE, HOST, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
 use component::{OutcomeFilter, RelabelRules, TapEvent, TapFilter};
@@ -21,11 +21,10 @@ use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::Api;
+use crate::access::{Caller, Denial, Right};
 use crate::api::item_counts::{ItemCounter, ItemCounts};
 use crate::api::origin;
 
-/// The configuration that enables live debugging on a non-local listener.
-pub(crate) const ENABLE_SNIPPET: &str = "livedebugging {\n\tenabled = true\n}";
 /// The terminator of each item in Alloy's stream (`internal/web/api/api.go`, `liveDebugging`).
 pub(crate) const ALLOY_ITEM_TERMINATOR: &str = "|;|";
 /// Limits the number of concurrent viewers.
@@ -70,8 +69,8 @@ impl DebugQuery {
 /// Why a request is rejected.
 #[derive(Debug)]
 pub(crate) enum DebugRejection {
-    /// Live debugging is disabled.
-    Disabled,
+    /// The caller may not read telemetry.
+    Denied(Denial),
     /// There is no such component.
     UnknownComponent,
     /// The component neither receives nor forwards data.
@@ -85,13 +84,7 @@ pub(crate) enum DebugRejection {
 impl IntoResponse for DebugRejection {
     fn into_response(self) -> Response {
         let (status, text) = match self {
-            Self::Disabled => (
-                StatusCode::FORBIDDEN,
-                format!(
-                    "Live debugging is disabled because it exposes telemetry data. Enable it in the \
-                     configuration:\n\n{ENABLE_SNIPPET}\n"
-                ),
-            ),
+            Self::Denied(denial) => return denial.into_response(),
             Self::UnknownComponent => {
                 (StatusCode::NOT_FOUND, "The component does not exist or is not running.\n".to_owned())
             }
@@ -103,25 +96,6 @@ impl IntoResponse for DebugRejection {
         };
         (status, text).into_response()
     }
-}
-
-/// Whether live debugging is enabled for a request to `host`. Unless it is configured, it requires a loopback
-/// listener and a local host name, which prevents DNS rebinding.
-pub(crate) fn is_enabled(api: &Api, host: &str) -> bool {
-    api.controller.live_debugging().unwrap_or_else(|| api.is_loopback && is_local(host))
-}
-
-/// Whether a `Host` is `localhost` or a loopback address.
-pub(crate) fn is_local(host: &str) -> bool {
-    let name = host.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')).map_or(host, |(name, _)| name);
-    let address = name.trim_start_matches('[').trim_end_matches(']').parse::<std::net::IpAddr>();
-    name.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
-}
-
-/// Returns the host that a request was sent to.
-pub(crate) fn request_host(headers: &HeaderMap, uri: &Uri) -> String {
-    let header = headers.get(HOST).and_then(|host| host.to_str().ok());
-    uri.authority().map_or(header.unwrap_or_default(), |authority| authority.as_str()).to_owned()
 }
 
 /// An observed item, with the effects of the component's rules.
@@ -144,12 +118,10 @@ pub(crate) fn watch(
     api: &Api,
     id: &str,
     query: DebugQuery,
-    host: &str,
+    caller: Caller,
 ) -> Result<impl Stream<Item = DebugMessage> + use<>, DebugRejection> {
+    caller.require(Right::ReadTelemetry, &api.controller).map_err(DebugRejection::Denied)?;
     let filter = query.into_filter()?;
-    if !is_enabled(api, host) {
-        return Err(DebugRejection::Disabled);
-    }
     let tap = api.controller.tap(id).ok_or(DebugRejection::UnknownComponent)?;
     if !tap.is_supported() {
         return Err(DebugRejection::NoData);
@@ -167,7 +139,7 @@ pub(crate) fn watch(
     let stream = DebugStream {
         api: api.clone(),
         id: id.to_owned(),
-        host: host.to_owned(),
+        caller,
         search_text: filter.text.clone(),
         events: tap.subscribe(filter),
         dropped: drop_filter.map(|filter| tap.subscribe(filter)),
@@ -184,7 +156,7 @@ pub(crate) fn watch(
 struct DebugStream {
     api: Api,
     id: String,
-    host: String,
+    caller: Caller,
     /// The search text.
     search_text: String,
     events: mpsc::Receiver<TapEvent>,
@@ -209,7 +181,8 @@ impl DebugStream {
             };
 
             // A reload may have switched it off.
-            if self.api.phase.is_leaving() || !is_enabled(&self.api, &self.host) {
+            self.caller.require(Right::ReadTelemetry, &self.api.controller).ok()?;
+            if self.api.phase.is_leaving() {
                 return None;
             }
 
@@ -320,9 +293,8 @@ fn streaming(kind: &'static str, write: fn(&DebugEvent, u64) -> String) -> Metho
     let handler = move |State(api): State<Api>,
                         Path(id): Path<String>,
                         Query(query): Query<DebugQuery>,
-                        uri: Uri,
-                        headers: HeaderMap| async move {
-        match watch(&api, &id, query, &request_host(&headers, &uri)) {
+                        caller: Caller| async move {
+        match watch(&api, &id, query, caller) {
             // Clients of these routes expect an item in every element.
             Ok(messages) => streaming_response(
                 kind,
@@ -411,17 +383,6 @@ mod tests {
     }
 
     #[test]
-    fn only_loopback_hosts_are_local() {
-        for host in ["localhost:1", "LOCALHOST", "127.0.0.1:12345", "127.0.0.2", "[::1]:1", "[::1]"] {
-            assert!(is_local(host), "{host}");
-        }
-        for host in ["", "example.org:12345", "10.0.0.1:1", "127.0.0.1.example.org", "localhost.example.org"]
-        {
-            assert!(!is_local(host), "{host}");
-        }
-    }
-
-    #[test]
     fn items_use_the_exposition_syntax() {
         assert_eq!(format_item(&item(&[("__name__", "up")], "1")), "up 1");
         assert_eq!(
@@ -458,7 +419,7 @@ mod tests {
             "#,
         )
         .await;
-        let messages = watch(&node.api, "prometheus.relabel.filter", DebugQuery::default(), "localhost");
+        let messages = watch(&node.api, "prometheus.relabel.filter", DebugQuery::default(), Caller::OWNER);
         let mut messages = std::pin::pin!(messages.unwrap());
 
         let names: Vec<String> = (0..46).map(|number| format!("m{number}")).collect();

@@ -82,12 +82,8 @@ fn below<'a>(path: &'a str, prefix: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
-    use scrape::TargetRegistry;
-
     use super::*;
-    use crate::{Pprof, testing};
+    use crate::testing::router_paths;
 
     const BASES: [&str; 2] = ["", "/collector"];
     /// The routes that are neither part of the API nor show its data. They follow only the configured list.
@@ -103,24 +99,6 @@ mod tests {
 
     fn exempting(paths: &[&str]) -> Filter {
         Filter { authenticate_matching_paths: false, ..protecting(paths) }
-    }
-
-    /// Returns the paths of the router, with `x` for each parameter. Only its debug output lists them.
-    fn router_paths(base: &str) -> BTreeSet<String> {
-        let storage = tempfile::tempdir().unwrap();
-        let api = testing::api("node", storage.path(), TargetRegistry::default());
-        let description = format!("{:?}", crate::routes(api, base, Pprof::Enabled));
-
-        let (routes, _) = description.split_once("fallback_router").unwrap();
-        let patterns = routes.split('"').filter(|text| text.starts_with('/'));
-        let paths: BTreeSet<String> = patterns
-            .map(|pattern| {
-                pattern.split_once('{').map_or(pattern.to_owned(), |(start, _)| format!("{start}x"))
-            })
-            .collect();
-
-        assert!(paths.contains(BUNDLE) && paths.contains(&format!("{base}/component/x")), "{description}");
-        paths
     }
 
     fn is_independent(path: &str, base: &str) -> bool {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
-use axum::http::{HeaderValue, Request, Response, StatusCode, header};
+use axum::http::{HeaderMap, header};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use component::{BuildError, ClassifiedError, Component, Context, Event, NoExports, RunError, Setup, Stop};
@@ -13,11 +13,9 @@ use runtime::Controller;
 use sha2::{Digest as _, Sha256};
 use syntax::{Block, Secret};
 
+use crate::access::Denial;
 use crate::base_path;
 use crate::listener::filter::Filter;
-
-/// The authentication challenge, as in Alloy.
-const CHALLENGE: HeaderValue = HeaderValue::from_static("Basic realm=\"Restricted\"");
 
 /// Configures authentication and TLS for the collector's own HTTP server.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
@@ -142,33 +140,52 @@ struct Rules {
 }
 
 /// The paths served while the gate is closed, because they expose nothing sensitive.
-const ALWAYS_OPEN_PATHS: [&str; 2] = ["/-/ready", "/-/healthy"];
+pub(crate) const HEALTH_PATHS: [&str; 2] = ["/-/ready", "/-/healthy"];
+
+/// A hash of `USER:PASSWORD`, so that comparison time leaks nothing.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct PasswordHash([u8; 32]);
+
+impl PasswordHash {
+    fn new(credentials: &[u8]) -> Self {
+        Self(Sha256::digest(credentials).into())
+    }
+
+    /// Reads the basic authentication of a request.
+    pub(crate) fn of_request(headers: &HeaderMap) -> Option<Self> {
+        let (kind, credentials) = headers.get(header::AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
+        let credentials = STANDARD.decode(credentials.trim()).ok()?;
+        kind.eq_ignore_ascii_case("basic").then(|| Self::new(&credentials))
+    }
+}
+
+/// How a request relates to the block's password.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Password {
+    /// The block has no password.
+    Unset,
+    /// The request has the password.
+    Accepted,
+    /// The request lacks it, and the filter exempts its path.
+    Exempt,
+    /// The request lacks it, and its path requires it.
+    Required,
+}
 
 struct BasicAuth {
-    /// A hash of the credentials, so that comparison time leaks nothing.
-    expected: [u8; 32],
+    expected: PasswordHash,
     filter: Option<Filter>,
 }
 
 impl BasicAuth {
     fn from_block(auth: &Auth) -> Option<Self> {
         let Basic { username, password } = auth.basic.as_ref()?;
-        let expected = Sha256::digest(format!("{username}:{}", password.expose())).into();
+        let expected = PasswordHash::new(format!("{username}:{}", password.expose()).as_bytes());
         Some(Self { expected, filter: auth.filter.clone() })
     }
 
     fn requires_auth(&self, path: &str, base: &str) -> bool {
         self.filter.as_ref().is_none_or(|filter| filter.protects(path, base))
-    }
-
-    fn is_authorized<B>(&self, request: &Request<B>) -> bool {
-        let authorization =
-            request.headers().get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
-        let basic = authorization
-            .and_then(|value| value.split_once(' '))
-            .filter(|(kind, _)| kind.eq_ignore_ascii_case("basic"));
-        let credentials = basic.and_then(|(_, credentials)| STANDARD.decode(credentials.trim()).ok());
-        credentials.is_some_and(|credentials| <[u8; 32]>::from(Sha256::digest(credentials)) == self.expected)
     }
 }
 
@@ -213,44 +230,42 @@ impl Gate {
         }
     }
 
-    /// Returns the response for a rejected request. `meets_tls_policy` is whether its connection meets the
-    /// block's TLS requirements.
-    pub fn rejection<B, A: Default>(
-        &self,
-        request: &Request<B>,
-        meets_tls_policy: bool,
-    ) -> Option<Response<A>> {
-        let rules = self.rules.load();
-        if !rules.is_open {
-            let is_always_open = ALWAYS_OPEN_PATHS.contains(&request.uri().path());
-            return (!is_always_open).then(|| rejection(StatusCode::SERVICE_UNAVAILABLE));
-        }
-        if rules.tls.is_some() && !meets_tls_policy {
-            return Some(rejection(StatusCode::BAD_REQUEST));
-        }
-        let credentials = rules.credentials.as_ref()?;
-        if !credentials.requires_auth(request.uri().path(), &self.base) || credentials.is_authorized(request)
-        {
-            return None;
-        }
-        let mut response = rejection(StatusCode::UNAUTHORIZED);
-        response.headers_mut().insert(header::WWW_AUTHENTICATE, CHALLENGE);
-        Some(response)
+    /// Returns the normalized UI path prefix.
+    pub(crate) fn base(&self) -> &str {
+        &self.base
     }
 
-    fn set(&self, arguments: &Arguments) -> Result<(), ClassifiedError> {
+    /// Applies the block to a request. `meets_tls_policy` is whether its connection meets the block's TLS
+    /// requirements.
+    pub(crate) fn check(
+        &self,
+        path: &str,
+        meets_tls_policy: bool,
+        password: Option<PasswordHash>,
+    ) -> Result<Password, Denial> {
+        let rules = self.rules.load();
+        if !rules.is_open && !HEALTH_PATHS.contains(&path) {
+            return Err(Denial::Unavailable);
+        }
+        if rules.tls.is_some() && !meets_tls_policy {
+            return Err(Denial::Tls);
+        }
+
+        Ok(match &rules.credentials {
+            None => Password::Unset,
+            Some(credentials) if password == Some(credentials.expected) => Password::Accepted,
+            Some(credentials) if credentials.requires_auth(path, &self.base) => Password::Required,
+            Some(_) => Password::Exempt,
+        })
+    }
+
+    pub(crate) fn set(&self, arguments: &Arguments) -> Result<(), ClassifiedError> {
         let tls = arguments.tls.as_ref().map(|tls| TlsSource::new(&tls.config())).transpose();
         let tls = tls.map_err(net::classified)?;
         let credentials = arguments.auth.as_ref().and_then(BasicAuth::from_block);
         self.rules.store(Arc::new(Rules { is_open: true, credentials, tls }));
         Ok(())
     }
-}
-
-fn rejection<A: Default>(status: StatusCode) -> Response<A> {
-    let mut response = Response::new(A::default());
-    *response.status_mut() = status;
-    response
 }
 
 /// The component that applies the block.
@@ -297,12 +312,17 @@ mod tests {
     }
 
     fn status(gate: &Gate, path: &str, credentials: Option<&str>) -> Option<u16> {
-        let mut request = Request::get(path);
+        let mut headers = HeaderMap::new();
         if let Some(credentials) = credentials {
-            request =
-                request.header(header::AUTHORIZATION, format!("basic {}", STANDARD.encode(credentials)));
+            let value = format!("basic {}", STANDARD.encode(credentials));
+            headers.insert(header::AUTHORIZATION, value.parse().unwrap());
         }
-        gate.rejection::<_, ()>(&request.body(()).unwrap(), false).map(|response| response.status().as_u16())
+
+        let denial = match gate.check(path, false, PasswordHash::of_request(&headers)) {
+            Ok(password) => (password == Password::Required).then_some(Denial::Password),
+            Err(denial) => Some(denial),
+        };
+        denial.map(|denial| axum::response::IntoResponse::into_response(denial).status().as_u16())
     }
 
     const BASIC: &str = "basic {\nusername = \"a\"\npassword = \"b:c\"\n}\n";

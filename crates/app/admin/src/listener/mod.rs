@@ -14,13 +14,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result};
 use axum::Router;
 use axum::body::Body;
+use axum::response::IntoResponse as _;
 use hyper::body::Incoming;
-use hyper::header::{HeaderValue, REFRESH};
-use hyper::{Request, Response, StatusCode};
+use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use net::MutualTls;
 use net::server::{TrackedBody, UnreadBody, canonical};
-use net::{InternalConnections, MutualTls};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
@@ -28,8 +28,9 @@ use tokio_rustls::server::TlsStream;
 use tokio_rustls::{LazyConfigAcceptor, StartHandshake};
 use tower::ServiceExt as _;
 
+use crate::access::{AccessControl, ClientSocket, Connection, Policy};
+use crate::api::errors;
 use crate::listener::connection_limit::{ConnectionLimiter, ConnectionPermit, GuardedBody, RequestKind};
-use crate::listener::gate::Gate;
 use crate::membership::Clustering;
 
 /// The timeout for the TLS handshake, and separately for the request headers.
@@ -59,22 +60,13 @@ pub fn bind(address: &str) -> Result<std::net::TcpListener> {
     })
 }
 
-/// The listener's access control.
-#[derive(Clone, Default)]
-pub struct AccessControl {
-    /// The rules of the `http` block.
-    pub gate: Gate,
-    /// Connections from the collector's own components, which are always allowed.
-    pub internal_connections: InternalConnections,
-}
-
 /// Serves connections until it is stopped.
 pub struct Listener {
     router: Router,
     cluster: Option<cluster::Cluster>,
     tls: Option<Arc<MutualTls>>,
     limiter: ConnectionLimiter,
-    access: AccessControl,
+    policy: Arc<Policy>,
 }
 
 impl Listener {
@@ -84,10 +76,12 @@ impl Listener {
         clustering: Option<Clustering>,
         limiter: ConnectionLimiter,
         access: AccessControl,
+        controller: runtime::Controller,
     ) -> Arc<Self> {
         let (cluster, tls) =
             clustering.map_or((None, None), |clustering| (Some(clustering.cluster), clustering.tls));
-        Arc::new(Self { router, cluster, tls, limiter, access })
+        let policy = Arc::new(Policy { access, controller, cluster: cluster.clone() });
+        Arc::new(Self { router, cluster, tls, limiter, policy })
     }
 
     /// Accepts connections until `stop` becomes true. Must run on the control runtime.
@@ -121,7 +115,7 @@ impl Listener {
                             tokio::task::yield_now().await;
                         }
                         // The connection is closed, and another may reuse its address.
-                        None => self.access.internal_connections.unregister(from),
+                        None => self.policy.access.internal_connections.unregister(from),
                     }
                 }
                 Err(error) => {
@@ -143,7 +137,7 @@ impl Listener {
         permit: Arc<ConnectionPermit>,
         stop: watch::Receiver<bool>,
     ) {
-        let internal_connections = self.access.internal_connections.clone();
+        let internal_connections = self.policy.access.internal_connections.clone();
         tokio::select! {
             () = self.serve_connection(stream, from, &permit, stop) => {}
             () = permit.evicted() => tracing::debug!(%from, "connection evicted at the connection limit"),
@@ -159,6 +153,7 @@ impl Listener {
         mut stop: watch::Receiver<bool>,
     ) {
         let _ = stream.set_nodelay(true); // a failure only adds latency
+        let socket = ClientSocket::identify(&stream, from);
         let negotiation = tokio::time::timeout(HEADER_TIMEOUT, self.negotiate(stream, from));
         let negotiated = tokio::select! {
             negotiated = negotiation => negotiated,
@@ -166,21 +161,18 @@ impl Listener {
         };
         match negotiated {
             Ok(Negotiated::Plain(stream)) => {
-                self.serve_requests(
-                    stream,
-                    (from, cluster::Channel::Plain, MeetsTlsPolicy(false)),
-                    permit,
-                    stop,
-                )
-                .await
+                let connection =
+                    Connection { socket, channel: cluster::Channel::Plain, meets_tls_policy: false };
+                self.serve_requests(stream, connection, permit, stop).await;
             }
             Ok(Negotiated::Tls(stream, uses_cluster_tls)) => {
                 // With the cluster's TLS configuration, a client certificate was verified against its CA.
                 let is_verified = uses_cluster_tls && stream.get_ref().1.peer_certificates().is_some();
                 let channel =
                     if is_verified { cluster::Channel::Verified } else { cluster::Channel::Encrypted };
-                let tls_policy = MeetsTlsPolicy(is_verified || !uses_cluster_tls);
-                self.serve_requests(*stream, (from, channel, tls_policy), permit, stop).await;
+                let connection =
+                    Connection { socket, channel, meets_tls_policy: is_verified || !uses_cluster_tls };
+                self.serve_requests(*stream, connection, permit, stop).await;
             }
             // A silent client must not hold a connection slot.
             Ok(Negotiated::Closed) | Err(_) => {}
@@ -225,7 +217,7 @@ impl Listener {
         let hello = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await;
         let hello = hello.inspect_err(|error| tracing::debug!(%from, %error, "TLS handshake failed")).ok()?;
         let is_peer = hello.client_hello().alpn().is_some_and(|names| names.eq([b"h2"]));
-        let block_config = self.access.gate.tls().filter(|_| !is_peer || self.tls.is_none());
+        let block_config = self.policy.access.gate.tls().filter(|_| !is_peer || self.tls.is_none());
         let uses_cluster_tls = block_config.is_none();
         let config = block_config.or_else(|| Some(self.tls.as_ref()?.server()));
         if config.is_none() {
@@ -244,20 +236,20 @@ impl Listener {
     async fn serve_requests<S>(
         self: Arc<Self>,
         stream: S,
-        (from, channel, tls_policy): (SocketAddr, cluster::Channel, MeetsTlsPolicy),
+        connection: Connection,
         permit: &Arc<ConnectionPermit>,
         mut stop: watch::Receiver<bool>,
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
     {
+        let from = connection.socket.address;
         let permit = permit.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             let this = self.clone();
             let permit = permit.clone();
             request.extensions_mut().insert(from);
-            request.extensions_mut().insert(channel);
-            request.extensions_mut().insert(tls_policy);
-            async move { Ok::<_, std::convert::Infallible>(this.handle(request, &permit).await) }
+            request.extensions_mut().insert(connection.channel);
+            async move { Ok::<_, std::convert::Infallible>(this.handle(request, connection, &permit).await) }
         });
         let builder = builder();
         let connection = builder.serve_connection(TokioIo::new(stream), service);
@@ -278,7 +270,12 @@ impl Listener {
         }
     }
 
-    async fn handle(&self, request: Request<Incoming>, permit: &Arc<ConnectionPermit>) -> Response<Body> {
+    async fn handle(
+        &self,
+        request: Request<Incoming>,
+        connection: Connection,
+        permit: &Arc<ConnectionPermit>,
+    ) -> Response<Body> {
         if let Some(cluster) =
             self.cluster.as_ref().filter(|_| cluster::is_cluster_path(request.uri().path()))
         {
@@ -290,46 +287,32 @@ impl Listener {
         }
 
         let (request, unread) = UnreadBody::track(request);
-        let response = self.route(request, permit).await;
+        let response = self.route(request, connection, permit).await;
         unread.discard(tokio::time::Instant::now() + DISCARD_TIMEOUT).await;
         response
     }
 
     /// Handles a request that is not a stream of the cluster.
-    async fn route(&self, request: Request<TrackedBody>, permit: &Arc<ConnectionPermit>) -> Response<Body> {
-        let from = request.extensions().get::<SocketAddr>();
-        let is_internal = || from.is_some_and(|from| self.access.internal_connections.contains(*from));
-        let meets_tls_policy =
-            request.extensions().get().is_some_and(|MeetsTlsPolicy(meets_tls_policy)| *meets_tls_policy);
-        if let Some(rejection) =
-            self.access.gate.rejection(&request, meets_tls_policy).filter(|_| !is_internal())
-        {
-            return explain_unavailable(rejection);
-        }
+    async fn route(
+        &self,
+        mut request: Request<TrackedBody>,
+        connection: Connection,
+        permit: &Arc<ConnectionPermit>,
+    ) -> Response<Body> {
+        let evidence = self.policy.inspect(&request, connection);
+        match self.policy.admit(&evidence) {
+            Ok(caller) => request.extensions_mut().insert(caller),
+            Err(denial) if request.uri().path().contains("/api/v1/") => {
+                return errors::as_json(denial.into_response()).await;
+            }
+            Err(denial) => return denial.into_response(),
+        };
+
         let guard = permit.begin_request(RequestKind::Response);
-        match self.router.clone().oneshot(request.map(Body::new)).await {
-            Ok(response) => response.map(|body| Body::new(GuardedBody::new(body, guard))),
-            Err(never) => match never {},
-        }
+        let Ok(response) = self.router.clone().oneshot(request.map(Body::new)).await;
+        response.map(|body| Body::new(GuardedBody::new(self.policy.while_admitted(evidence, body), guard)))
     }
 }
-
-/// Adds an explanation and a refresh header to the 503 response of a closed gate.
-fn explain_unavailable(mut rejection: Response<Body>) -> Response<Body> {
-    if rejection.status() == StatusCode::SERVICE_UNAVAILABLE {
-        rejection.headers_mut().insert(REFRESH, HeaderValue::from_static("2"));
-        *rejection.body_mut() =
-            "Service unavailable: the configuration is still loading, or its http block is invalid. See \
-             /-/ready.\n"
-                .into();
-    }
-    rejection
-}
-
-/// Whether a connection meets the TLS requirements of the `http` block. A connection with the cluster's TLS
-/// configuration does if the client presented a node certificate.
-#[derive(Clone, Copy)]
-struct MeetsTlsPolicy(bool);
 
 /// A connection after its first bytes.
 enum Negotiated {

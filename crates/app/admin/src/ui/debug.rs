@@ -11,6 +11,7 @@ use super::html::{Escaped, timestamp};
 use super::page::{self, Column, Control, Field, Form, Inline, Page, Part, Table, link, text};
 use super::{PageRequest, live, truncation};
 use crate::Api;
+use crate::access::{ENABLE_SNIPPET, Right};
 use crate::api::origin;
 use crate::api::playground::{InputKind, format_labels};
 use crate::api::watch::{self, DebugEvent, DebugMessage, DebugQuery};
@@ -28,7 +29,10 @@ pub(super) fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
     let paragraph = |text: &str| vec![page::text(text)];
     let (details, parts) = if !component.live_debugging {
         (paragraph("This component does not support live debugging: no data passes through it."), vec![])
-    } else if watch::is_enabled(api, &request.host) {
+    } else if let Err(denial) = request.caller.require(Right::ReadTelemetry, &api.controller) {
+        let snippet = ENABLE_SNIPPET.lines().map(text).collect();
+        (paragraph(denial.message()), vec![Part::Code("switch", snippet)])
+    } else {
         let stream = Part::Stream { rows: MAX_ROWS };
         // These components report received and sent items separately, so changes are unknown.
         let form = filter(request, !component.name.starts_with("otelcol."));
@@ -36,11 +40,6 @@ pub(super) fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
             paragraph("Shows up to 20 items per second, and up to 20 dropped ones, newest first."),
             vec![Part::Form(form), stream],
         )
-    } else {
-        let snippet = watch::ENABLE_SNIPPET.lines().map(text).collect();
-        let explanation = "Live debugging exposes telemetry data, and this page is reachable from other machines. To \
-             enable it, add this to the configuration:";
-        (paragraph(explanation), vec![Part::Code("switch", snippet)])
     };
     let mut details = details;
     details.push(vec![
@@ -97,7 +96,7 @@ fn filter(request: &PageRequest, reports_changes: bool) -> Form {
 /// Streams items as HTML rows if `as_html` is set, and otherwise as lines of text.
 pub(super) fn stream(api: &Api, id: &str, request: &PageRequest, as_html: bool) -> Response {
     let query = DebugQuery::new(request.get("q"), request.get("show"));
-    let messages = match watch::watch(api, id, query, &request.host) {
+    let messages = match watch::watch(api, id, query, request.caller) {
         Ok(messages) => messages,
         Err(rejection) => return rejection.into_response(),
     };

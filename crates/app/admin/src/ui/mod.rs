@@ -49,7 +49,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 
 use crate::VERSION;
-use crate::api::watch;
+use crate::access::{Caller, request_host};
 use crate::{Api, respond_on_data_runtime};
 use html::PageFrame;
 pub(super) use overview::capitalize;
@@ -83,6 +83,7 @@ struct PageRequest {
     query: Vec<(String, String)>,
     /// The host that the request was sent to.
     host: String,
+    caller: Caller,
 }
 
 impl PageRequest {
@@ -93,6 +94,7 @@ impl PageRequest {
             path: format!("/{}", path.trim_matches('/')),
             query: parse_parameters(uri.query().unwrap_or_default().as_bytes()),
             host: String::new(),
+            caller: Caller::default(),
         }
     }
 
@@ -178,17 +180,21 @@ pub(super) fn routes(base: &str) -> Router<Api> {
 /// Returns the handler for all pages. It also serves the prefix with a trailing slash.
 pub(super) fn page_handler(base: &str) -> MethodRouter<Api> {
     let base: Arc<str> = base.into();
-    get(move |State(api): State<Api>, OriginalUri(uri): OriginalUri, headers: HeaderMap| {
-        serve_page(api, base.clone(), uri, headers, Bytes::new())
+    get(move |State(api): State<Api>, caller: Caller, OriginalUri(uri): OriginalUri, headers: HeaderMap| {
+        serve_page(api, caller, base.clone(), uri, headers, Bytes::new())
     })
 }
 
 /// Returns the handler for pages whose form is posted. Such a request changes nothing.
 fn form_handler(base: &str) -> MethodRouter<Api> {
     let base: Arc<str> = base.into();
-    post(move |State(api): State<Api>, OriginalUri(uri): OriginalUri, headers: HeaderMap, form: Bytes| {
-        serve_page(api, base.clone(), uri, headers, form)
-    })
+    post(
+        move |State(api): State<Api>,
+              caller: Caller,
+              OriginalUri(uri): OriginalUri,
+              headers: HeaderMap,
+              form: Bytes| { serve_page(api, caller, base.clone(), uri, headers, form) },
+    )
 }
 
 /// Returns the redirect target for one of Alloy's paths.
@@ -209,9 +215,16 @@ fn redirect_target(path: &str) -> Option<String> {
 }
 
 /// Serves a page. Rendering runs off the control runtime.
-async fn serve_page(api: Api, base: Arc<str>, uri: Uri, headers: HeaderMap, form: Bytes) -> Response {
-    let mut request =
-        PageRequest { host: watch::request_host(&headers, &uri), ..PageRequest::new(&uri, &base) };
+async fn serve_page(
+    api: Api,
+    caller: Caller,
+    base: Arc<str>,
+    uri: Uri,
+    headers: HeaderMap,
+    form: Bytes,
+) -> Response {
+    let host = request_host(&headers, &uri).to_owned();
+    let mut request = PageRequest { host, caller, ..PageRequest::new(&uri, &base) };
     if !form.is_empty() {
         request.query = parse_parameters(&form);
     }

@@ -2,15 +2,16 @@
 //! authentication filter for live debugging covers it.
 
 use axum::extract::{Query, State};
+use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, X_CONTENT_TYPE_OPTIONS};
-use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
 
 use super::{CSP, text};
+use crate::access::{Caller, Right};
 use crate::api::diagnosis::job::TargetRef;
 use crate::api::diagnosis::response::{self, TargetResponse};
-use crate::api::watch::{self, DebugRejection};
+use crate::api::watch::DebugRejection;
 use crate::{Api, respond_on_data_runtime};
 
 /// The query of a request.
@@ -27,12 +28,11 @@ pub(super) struct ResponseQuery {
 /// Responds with plain text, whatever the target's content type is.
 pub(super) async fn get(
     State(api): State<Api>,
-    uri: Uri,
-    headers: HeaderMap,
+    caller: Caller,
     Query(query): Query<ResponseQuery>,
 ) -> Response {
-    if !watch::is_enabled(&api, &watch::request_host(&headers, &uri)) {
-        return DebugRejection::Disabled.into_response();
+    if let Err(denial) = caller.require(Right::ReadTelemetry, &api.controller) {
+        return denial.into_response();
     }
 
     let ResponseQuery { node, pool, key, url } = query;

@@ -282,7 +282,7 @@ pub fn is_host_allowed(host: &str) -> bool {
     !LOOPBACK_ONLY.load(Ordering::Relaxed) || is_loopback_host(host)
 }
 
-fn is_loopback_host(host: &str) -> bool {
+pub(super) fn is_loopback_host(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 

@@ -331,6 +331,7 @@ impl Inner {
                 body = Full::default();
                 redirect::remove_body_headers(&mut parts.headers);
             }
+            redirect::mark_cross_site(&mut parts.headers, &parts.uri, &next.uri);
             parts.headers.remove(HOST);
             (parts.uri, parts.method) = (next.uri, next.method);
         }

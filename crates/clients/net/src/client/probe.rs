@@ -29,7 +29,9 @@ use crate::client::http2::{ConnectionUse, Http2, IdlePings};
 use crate::client::liveness::Liveness;
 use crate::client::proxy::{Kind, Proxy, Route};
 use crate::client::redirect::next_request;
-pub use crate::client::redirect::{Redirect, may_forward_credentials, remove_body_headers, remove_secrets};
+pub use crate::client::redirect::{
+    Redirect, mark_cross_site, may_forward_credentials, remove_body_headers, remove_secrets,
+};
 use crate::client::request_target::{host, prepare_http1, prepare_http2};
 use crate::client::stream::Stream;
 use crate::client::{ClientOptions, Http2Use, take_userinfo};

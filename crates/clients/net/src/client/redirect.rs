@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 
-use http::{HeaderMap, Method, Response, StatusCode, Uri, header};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri, header};
 use percent_encoding::{AsciiSet, percent_encode};
 use url::Url;
 
+use crate::client::connect::is_loopback_host;
 use crate::error::{Step, StepError};
 
 /// The maximum number of requests, including the first. Go's client also stops after ten.
@@ -95,6 +96,15 @@ pub fn remove_secrets(headers: &mut HeaderMap) {
         headers.iter().filter(|(_, value)| value.is_sensitive()).map(|(name, _)| name.clone()).collect();
     for name in sensitive_names {
         headers.remove(name);
+    }
+}
+
+/// Marks a request that another server has redirected to this host, as a browser does. The collector's own
+/// listener would otherwise grant that server the rights of the collector's user.
+pub fn mark_cross_site(headers: &mut HeaderMap, previous: &Uri, next: &Uri) {
+    let host = next.host().unwrap_or_default().trim_matches(['[', ']']);
+    if is_loopback_host(host) && previous.authority() != next.authority() {
+        headers.insert("sec-fetch-site", HeaderValue::from_static("cross-site"));
     }
 }
 

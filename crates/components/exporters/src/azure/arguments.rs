@@ -55,6 +55,9 @@ pub struct Arguments {
     pub azure_cloud_environment: String,
     /// Whether Azure rejects a query for a metric that lacks one of `included_dimensions`.
     pub validate_dimensions: bool,
+    /// Lets every client of the HTTP server override the query with URL parameters, and thus read whatever the
+    /// credentials permit. Otherwise, only the collector's own scrapes, root and the collector's user can.
+    pub allow_any_target: bool,
 }
 
 impl Arguments {

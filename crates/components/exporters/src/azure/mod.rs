@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::exporter::{Exporter, Families, Scrape};
+use component::exporter::{Exporter, Families, Scrape, Selection};
 use component::{BuildError, ClassifiedError, Setup};
 use futures_util::StreamExt as _;
 use futures_util::stream::SelectAll;
@@ -78,6 +78,12 @@ impl Exporter for Azure {
             api: api.map_err(BuildError::new)?,
             metadata: Mutex::default(),
         })
+    }
+
+    fn selection(&self, scrape: &Scrape) -> Selection {
+        let is_configured =
+            self.arguments.with_overrides(&scrape.query).is_ok_and(|merged| merged == self.arguments);
+        Selection::new(is_configured || self.arguments.allow_any_target, false)
     }
 
     async fn collect(&self, scrape: &Scrape, families: &mut Families) -> Result<(), ClassifiedError> {

@@ -152,3 +152,14 @@ fn url_parameters_override_arguments_and_are_validated() {
         assert!(arguments().with_overrides(query).is_err(), "{query}");
     }
 }
+
+#[tokio::test]
+async fn override_is_an_unlisted_selection() {
+    let azure = exporter(&Server::start(|_| build_response(200, "")).await);
+    let select = |query: &str| {
+        azure.selection(&Scrape { query: query.to_owned(), ..Scrape::with_timeout(Duration::ZERO) })
+    };
+
+    assert_eq!(["", "unknown=1"].map(select), [Selection::Allowed; 2]);
+    assert_eq!(["subscriptions=other", "timespan=invalid"].map(select), [Selection::WithoutList; 2]);
+}

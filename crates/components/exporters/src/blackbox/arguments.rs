@@ -23,6 +23,9 @@ pub struct Arguments {
     /// Time subtracted from the scrape timeout to get the probe's deadline.
     #[syntax(default = Duration::from_millis(500))]
     pub probe_timeout_offset: Duration,
+    /// Lets every client of the HTTP server probe any address with any module, and thus obtain the module's
+    /// credentials. Otherwise, only the collector's own scrapes can probe other endpoints than the listed ones.
+    pub allow_any_target: bool,
     /// Endpoints to probe, for example from a discovery component. Each needs the labels `name` and either
     /// `address` or `__address__`, and may have `module`. Other labels are kept. Mutually exclusive with
     /// `target` blocks.

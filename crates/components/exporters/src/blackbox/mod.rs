@@ -17,14 +17,14 @@ mod resolver;
 mod tcp;
 
 use std::borrow::Cow;
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 pub use arguments::Arguments;
 
 #[doc(hidden)]
 pub use self::http::fuzz_cookie;
-use component::exporter::{Exporter, Families, Kind, Scrape};
+use component::exporter::{Exporter, Families, Kind, Scrape, Selection};
 use component::{BuildError, ClassifiedError, Setup, Target};
 use config::{Config, Prober};
 use parking_lot::Mutex;
@@ -38,8 +38,28 @@ const DEFAULT_MODULE: &str = "http_2xx";
 pub struct Blackbox {
     arguments: Arguments,
     config: Config,
+    /// The probes that the configuration lists.
+    listed: HashSet<ProbeParameters>,
     /// The last error by module and target, so that each failure is logged once.
     last_errors: Mutex<HashMap<(String, String), String>>,
+}
+
+/// The URL parameters that determine where a probe goes, and with which credentials.
+#[derive(PartialEq, Eq, Hash)]
+struct ProbeParameters {
+    target: String,
+    module: String,
+    hostname: String,
+}
+
+impl ProbeParameters {
+    fn read<'a>(parameter: impl Fn(&str) -> Option<&'a str>) -> Self {
+        Self {
+            target: parameter("target").unwrap_or_default().to_owned(),
+            module: parameter("module").filter(|name| !name.is_empty()).unwrap_or(DEFAULT_MODULE).to_owned(),
+            hostname: parameter("hostname").unwrap_or_default().to_owned(),
+        }
+    }
 }
 
 impl Exporter for Blackbox {
@@ -48,7 +68,17 @@ impl Exporter for Blackbox {
 
     fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
         let config = arguments.load_modules()?;
-        Ok(Self { arguments: arguments.clone(), config, last_errors: Mutex::default() })
+        let targets = arguments.scrape_targets(&Target::default());
+        let listed = targets
+            .iter()
+            .map(|target| ProbeParameters::read(|name| target.0.get(&format!("__param_{name}"))))
+            .collect();
+        Ok(Self { arguments: arguments.clone(), config, listed, last_errors: Mutex::default() })
+    }
+
+    fn selection(&self, scrape: &Scrape) -> Selection {
+        let is_listed = self.listed.contains(&ProbeParameters::read(|name| scrape.parameter(name)));
+        Selection::new(is_listed || self.arguments.allow_any_target, !self.listed.is_empty())
     }
 
     fn targets(&self, base: Target) -> Vec<Target> {
@@ -56,9 +86,7 @@ impl Exporter for Blackbox {
     }
 
     fn degradation(&self) -> Option<String> {
-        let targets = self.arguments.scrape_targets(&Target::default());
-        let modules = targets.iter().map(|target| target.0.get("__param_module").unwrap_or_default());
-        let modules = modules.map(|name| if name.is_empty() { DEFAULT_MODULE } else { name });
+        let modules = self.listed.iter().map(|probe| probe.module.as_str());
         let unknown: BTreeSet<&str> =
             modules.filter(|name| !self.config.modules.contains_key(*name)).collect();
         let unknown: Vec<&str> = unknown.into_iter().collect();
@@ -68,8 +96,7 @@ impl Exporter for Blackbox {
     }
 
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
-        let parameter =
-            |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
+        let parameter = |name| scrape.parameter(name);
         let name = parameter("module").unwrap_or(DEFAULT_MODULE);
         let module = self.config.modules.get(name).ok_or_else(|| format!("unknown module {name:?}"))?;
         if module.prober == Prober::Http

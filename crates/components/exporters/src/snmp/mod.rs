@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::exporter::{Exporter, Families, Scrape};
+use component::exporter::{Exporter, Families, Scrape, Selection};
 use component::{BuildError, ClassifiedError, Setup, Target};
 use config::{Config, Module, WalkParams};
 use futures_util::StreamExt as _;
@@ -24,6 +24,9 @@ use crate::multi_target;
 
 #[doc(hidden)]
 pub use udp::fuzz;
+
+/// The entry of `auths` for devices that specify none.
+const DEFAULT_AUTH: &str = "public_v2";
 
 /// Queries network devices over SNMP. It exports one scrape target per device, and each scrape queries that
 /// device.
@@ -44,6 +47,9 @@ pub struct Arguments {
     /// overriding those with the same name.
     #[syntax(default = "replace")]
     pub config_merge_strategy: String,
+    /// Lets every client of the HTTP server query any address with any entry of `auths`, and thus obtain its
+    /// community. Otherwise, only the collector's own scrapes can query other devices than the listed ones.
+    pub allow_any_target: bool,
     /// Devices to query, for example from a discovery component. Each needs the labels `name` and either
     /// `address` or `__address__`, and may have `module`, `auth`, `walk_params` and `snmp_context`. Other
     /// labels are kept. Mutually exclusive with `target` blocks.
@@ -184,14 +190,22 @@ impl Exporter for Snmp {
         self.devices.iter().map(target).collect()
     }
 
+    fn selection(&self, scrape: &Scrape) -> Selection {
+        let address = self.address_of(scrape.parameter("target").unwrap_or_default());
+        let auth = scrape.parameter("auth").unwrap_or(DEFAULT_AUTH);
+        let context = scrape.parameter("snmp_context").unwrap_or_default();
+
+        let is_listed = self.devices.iter().any(|device| {
+            let device_auth = if device.auth.is_empty() { DEFAULT_AUTH } else { &device.auth };
+            device.address == address && device_auth == auth && device.snmp_context == context
+        });
+        Selection::new(is_listed || self.arguments.allow_any_target, !self.devices.is_empty())
+    }
+
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
-        let parameter =
-            |name: &str| scrape.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty());
-        let target = parameter("target").ok_or("missing parameter `target`")?;
-        // The target may be a device name instead of an address.
-        let device = self.devices.iter().find(|device| device.name == target);
-        let address = device.map_or(target, |device| &device.address);
-        let auth = parameter("auth").unwrap_or("public_v2");
+        let parameter = |name| scrape.parameter(name);
+        let address = self.address_of(parameter("target").ok_or("missing parameter `target`")?);
+        let auth = parameter("auth").unwrap_or(DEFAULT_AUTH);
         let auth = self.config.auths.get(auth).ok_or_else(|| format!("unknown auth {auth:?}"))?;
         let auth = auth.credentials(parameter("snmp_context").unwrap_or_default())?;
         let mut modules = Vec::new();
@@ -228,6 +242,11 @@ impl Exporter for Snmp {
 }
 
 impl Snmp {
+    /// Resolves the parameter `target`, which may be the name of a device instead of an address.
+    fn address_of<'a>(&'a self, target: &'a str) -> &'a str {
+        let device = self.devices.iter().find(|device| device.name == target);
+        device.map_or(target, |device| &device.address)
+    }
     /// Returns a module's walk parameters with the named `walk_param` block applied. `retries` is always
     /// overridden; the other values only if the block sets them.
     fn walk_params(&self, module: &Module, name: Option<&str>) -> Result<WalkParams, String> {

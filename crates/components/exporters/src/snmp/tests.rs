@@ -108,3 +108,26 @@ async fn session_opens_with_des_privacy() {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     assert_eq!(Session::open(&address, auth, &WalkParams::default(), deadline).await.err(), None);
 }
+
+#[test]
+fn device_is_allowed_only_with_its_own_auth() {
+    let select = |body: &str, query: &str| {
+        let arguments: Arguments = syntax::decode_str(body, &syntax::Scope::new()).unwrap();
+        let snmp = Snmp { config: arguments.load_config().unwrap(), devices: arguments.devices(), arguments };
+        let parameters = url::form_urlencoded::parse(query.as_bytes()).into_owned().collect();
+        snmp.selection(&Scrape { parameters, ..Scrape::with_timeout(Duration::ZERO) })
+    };
+    let listed =
+        r#"targets = [{ name = "a", address = "one", auth = "x" }, { name = "b", address = "two" }]"#;
+
+    for query in
+        ["target=one&auth=x", "target=a&auth=x&module=system", "target=two", "target=b&auth=public_v2"]
+    {
+        assert_eq!(select(listed, query), Selection::Allowed, "{query}");
+    }
+    for query in ["", "target=three&auth=x", "target=two&auth=x", "target=one", "target=two&snmp_context=c"] {
+        assert_eq!(select(listed, query), Selection::OutsideList, "{query}");
+    }
+    assert_eq!(select("", "target=one"), Selection::WithoutList);
+    assert_eq!(select("allow_any_target = true", "target=one"), Selection::Allowed);
+}

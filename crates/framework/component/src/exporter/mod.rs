@@ -7,6 +7,7 @@ mod accept;
 mod errors;
 mod family;
 mod page;
+mod selection;
 mod write;
 
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ use tracing::Instrument as _;
 
 pub use family::{CowStr, Families, Family, Kind, Metric, Points};
 pub use page::{Checkpoint, Page};
+pub use selection::Selection;
 pub use write::{open_metrics, text};
 
 use crate::component::{BuildError, Component, RunError};
@@ -90,6 +92,12 @@ pub trait Exporter: Sized + Send + Sync + 'static {
         vec![base]
     }
 
+    /// Returns what the parameters of a scrape select. An exporter receives parameters only if it overrides
+    /// this method, and only from a client that may make the selection.
+    fn selection(&self, _scrape: &Scrape) -> Selection {
+        Selection::Nothing
+    }
+
     /// Runs background work between scrapes, for exporters that receive pushed data. This future is dropped
     /// before that of the next instance starts.
     ///
@@ -133,6 +141,12 @@ impl Scrape {
             parameters: BTreeMap::new(),
             query: String::new(),
         }
+    }
+
+    /// Returns the value of a query parameter, unless it is missing or empty.
+    #[must_use]
+    pub fn parameter(&self, name: &str) -> Option<&str> {
+        self.parameters.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     /// Reads the timeout and the parameters of a scrape request.
@@ -276,14 +290,23 @@ impl<E: Exporter> ComponentHttp for MetricsHandler<E> {
             }
             let mut families = Families::default();
             let exporter = active.exporter.load_full();
-            let scrape = Scrape::from_request(&request);
+            let mut scrape = Scrape::from_request(&request);
+            let selection = exporter.selection(&scrape);
+            if !selection.is_open_to(request.extensions().get().copied().unwrap_or_default()) {
+                return reply(StatusCode::FORBIDDEN, TEXT, selection::REJECTION.into());
+            }
+            if selection == Selection::Nothing {
+                scrape.parameters.clear();
+                scrape.query.clear();
+            }
+
             let collected = exporter.collect(&scrape, &mut families).await;
             let mut scrape_errors = std::mem::take(&mut families.1);
             scrape_errors.extend(collected.as_ref().err().cloned());
             if let Some(target) = scrape.parameters.get("target") {
                 scrape_errors = scrape_errors.into_iter().map(|error| error.context(target)).collect();
             }
-            if active.errors.lock().record(request.uri().query().unwrap_or_default(), scrape_errors) {
+            if active.errors.lock().record(&scrape.query, scrape_errors) {
                 active.report_health();
             }
             if let Err(error) = collected {

@@ -140,7 +140,7 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     peer_query::serve(api, cluster, survey::SurveyNode);
     peer_query::serve(api, cluster, trace::TraceTarget);
     peer_query::serve(api, cluster, trace::TraceRelated);
-    peer_query::serve(api, cluster, response::FetchResponse);
+    peer_query::serve(api, cluster, response::FetchResponse { trusts_sender: cluster.authenticates_peers() });
     items::register_peer_handlers(api, cluster);
 }
 

@@ -40,14 +40,18 @@ pub(super) async fn acquire_permit() -> Result<SemaphorePermit<'static>, String>
     permit.ok_or_else(|| "the node is inspecting other targets; retry later".to_owned())
 }
 
-/// Fetches the response on `node`. The caller must have checked that the client may use live debugging.
+/// Fetches the response on `node`. The caller must have checked the client's right to read telemetry.
 pub(crate) async fn on_node(api: &Api, node: &str, target: TargetRef) -> Result<TargetResponse, String> {
-    peer_query::ask(api, &FetchResponse, node, &target).await
+    peer_query::ask(api, &FetchResponse { trusts_sender: true }, node, &target).await
 }
 
 /// Fetches a target's response on its owner.
 #[derive(Clone)]
-pub(super) struct FetchResponse;
+pub(super) struct FetchResponse {
+    /// Whether the sender is this node or an authenticated peer, which has checked the right of its client.
+    /// Any local user could join a cluster without a key.
+    pub trusts_sender: bool,
+}
 
 impl PeerCall for FetchResponse {
     const KIND: &str = "explain.response";
@@ -57,16 +61,18 @@ impl PeerCall for FetchResponse {
 
 impl NodeQuery for FetchResponse {
     async fn respond(&self, api: &Api, target: &TargetRef) -> Result<TargetResponse, String> {
-        local(api, target).await
+        match api.controller.live_debugging() {
+            Some(false) => Err(format!("live debugging is disabled on {}", api.name)),
+            None if !self.trusts_sender => Err(format!(
+                "the cluster has no key; send the request to {} itself, or set --cluster.key-file",
+                api.name
+            )),
+            Some(true) | None => local(api, target).await,
+        }
     }
 }
 
 async fn local(api: &Api, target: &TargetRef) -> Result<TargetResponse, String> {
-    // The credentials are this node's, so a peer's setting is not enough.
-    if !api.controller.live_debugging().unwrap_or(api.is_loopback) {
-        return Err(format!("live debugging is disabled on {}", api.name));
-    }
-
     let (target, inspector) = target.find_owned(api)?;
     let _permit = acquire_permit().await?;
     let response = inspector.response(&target, MAX_BYTES).await.map_err(|error| error.to_string())?;

@@ -205,6 +205,7 @@ async fn follow_redirects(
                 headers.insert(header::REFERER, referer);
             }
         }
+        net::probe::mark_cross_site(&mut headers, &uri, &next.uri);
         (uri, method) = (next.uri, next.method);
     }
 }
