@@ -1,9 +1,9 @@
-//! Peer authentication with the cluster key: a mutual challenge when a stream opens, and a MAC on every later
-//! frame. The key itself is never sent.
+//! The cluster key, and what is derived from it: the proofs of the mutual challenge when a stream opens, the
+//! TLS identities that encrypt the stream, and the frame MACs of a stream that the key does not encrypt. The
+//! key itself is never sent.
 //!
-//! This authenticates peers and protects the integrity of their messages, but does not encrypt them. Use TLS
-//! or a private network if the traffic must be confidential. The caller reads the key file and decides
-//! whether a key is required. `transport::handshake` exchanges the proofs.
+//! The caller reads the key file and decides whether a key is required. `transport::handshake` exchanges the
+//! proofs.
 
 use std::fmt;
 
@@ -53,6 +53,33 @@ pub enum KeyError {
     Encoding(EncodingError),
 }
 
+/// Identifies a key in the progress of a rotation. It has only 16 bits, so that it cannot confirm a guessed
+/// key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct KeyId(pub(crate) u16);
+
+impl fmt::Display for KeyId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:04x}", self.0)
+    }
+}
+
+/// The keys that a node has loaded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyIds {
+    /// The key with which it authenticates.
+    pub active: KeyId,
+    /// A further key that it accepts.
+    pub secondary: Option<KeyId>,
+}
+
+impl KeyIds {
+    /// Returns the IDs in the order of the key file.
+    pub fn iter(self) -> impl Iterator<Item = KeyId> {
+        std::iter::once(self.active).chain(self.secondary)
+    }
+}
+
 /// The secret that all nodes of a cluster share. Only a keyed hash state is stored, never the bytes, and
 /// `Debug` prints a placeholder.
 ///
@@ -96,6 +123,16 @@ impl Key {
         }
     }
 
+    /// Returns the IDs of the keys.
+    pub(crate) fn ids(&self) -> KeyIds {
+        let id = |mac: &Hmac<Sha256>| {
+            let [high, low, ..] =
+                Self { mac: mac.clone(), secondary: None }.derive("collector cluster key id", &[]);
+            KeyId(u16::from_be_bytes([high, low]))
+        };
+        KeyIds { active: id(&self.mac), secondary: self.secondary.as_ref().map(id) }
+    }
+
     /// Returns the key with which the opener computed `proof`, if this node has it.
     pub(crate) fn verify_proof(&self, transcript: &Tag, proof: &[u8]) -> Option<Self> {
         let macs = std::iter::once(&self.mac).chain(&self.secondary);
@@ -137,6 +174,14 @@ impl Key {
     /// Returns the proof of the accepting side. It also covers the response (`accept`).
     pub(crate) fn accepter_proof(&self, transcript: &Tag, accept: &[u8]) -> Tag {
         self.derive("collector cluster accepter", &[transcript, accept])
+    }
+
+    /// Returns the seeds of the TLS identities of the opener and the accepter. They depend on the transcript,
+    /// which binds the TLS connection to this stream.
+    pub(crate) fn identity_seeds(&self, transcript: &Tag) -> (Tag, Tag) {
+        let opener = self.derive("collector cluster identity of the opener", &[transcript]);
+        let accepter = self.derive("collector cluster identity of the accepter", &[transcript]);
+        (opener, accepter)
     }
 
     /// Returns the MACs for the stream's two directions: opener to accepter, and accepter to opener. The
@@ -312,6 +357,16 @@ mod tests {
         let bytes = [&[0xfe; 8][..], b"\x00abc\xff\r", &[0x80; 8]].concat();
         let expected = Key::from_secrets(&[&bytes]).unwrap().opener_proof(&transcript);
         assert_eq!(Key::new(&bytes).unwrap().opener_proof(&transcript), expected);
+    }
+
+    #[test]
+    fn ids_follow_the_keys_through_a_rotation() {
+        let (old, new) = (key("0123456789abcdef").ids(), key("fedcba9876543210").ids());
+        let swapped = key("fedcba9876543210\n0123456789abcdef").ids();
+
+        assert_ne!(old, new);
+        assert_eq!(old.secondary, None);
+        assert_eq!(swapped, KeyIds { active: new.active, secondary: Some(old.active) });
     }
 
     #[test]

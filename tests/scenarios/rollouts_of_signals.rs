@@ -47,6 +47,7 @@ struct Fixture {
     dir: tempfile::TempDir,
     receiver: Server,
     is_down: Arc<AtomicBool>,
+    has_key: bool,
 }
 
 struct Node {
@@ -88,7 +89,7 @@ impl Fixture {
             let status = request.uri().path()[1..4].parse().unwrap();
             build_response(if outage.load(Relaxed) { 503 } else { status }, "")
         });
-        Self { dir, receiver: receiver.await, is_down }
+        Self { dir, receiver: receiver.await, is_down, has_key: false }
     }
 
     fn start_node(&self, name: &str, peer: Option<&Node>, status: u16) -> Node {
@@ -104,7 +105,12 @@ impl Fixture {
             ("AWS_SECRET_ACCESS_KEY", "secret".into()),
             ("AWS_EC2_METADATA_DISABLED", "true".into()),
         ];
-        let flags = ["--stability.level=experimental".to_owned()];
+        let mut flags = vec!["--stability.level=experimental".to_owned()];
+        if self.has_key {
+            let file = self.dir.path().join(format!("{name}.key"));
+            std::fs::write(&file, "the key of this cluster").unwrap();
+            flags.push(format!("--cluster.key-file={}", file.display()));
+        }
 
         let peer = peer.map(|peer| peer.address.as_str());
         let (process, address) = start_node_in_dir(self.dir.path(), name, peer, &flags, &environment);
@@ -184,8 +190,10 @@ async fn denied_node_stays_unready_through_a_later_outage() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn forwarded_tenant_leaves_with_its_node_but_a_token_needs_encryption() {
-    for (header, is_transferred) in [("X-Scope-OrgID", true), ("Authorization", false)] {
-        let fixture = Fixture::forwarding(header).await;
+    for (header, has_key, is_transferred) in
+        [("X-Scope-OrgID", false, true), ("Authorization", false, false), ("Authorization", true, true)]
+    {
+        let fixture = Fixture { has_key, ..Fixture::forwarding(header).await };
 
         let old = fixture.start_node("old", None, 503);
         old.push(SPAN).await;

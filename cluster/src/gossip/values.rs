@@ -3,6 +3,7 @@
 use chitchat::NodeState;
 
 use crate::{
+    auth::{KeyId, KeyIds},
     membership::{Backlogs, Identity, MAX_NAME_BYTES, Phase, Record, Side, State},
     ownership::KeysDigest,
     placement::Version,
@@ -12,6 +13,9 @@ use crate::{
 pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
     let targets =
         record.targets.map(|targets| ("targets", format!("{}:{:016x}", targets.count, targets.sum)));
+
+    let key_ids =
+        record.key_ids.map(|ids| ("key_ids", Vec::from_iter(ids.iter().map(|id| id.to_string())).join(" ")));
 
     // The counter comes last: gossip spreads values in the order in which they were set.
     let others = [
@@ -34,7 +38,7 @@ pub(super) fn key_values(record: &Record) -> Vec<(String, String)> {
         ("counter", record.counter.to_string()),
     ];
 
-    targets.into_iter().chain(others).map(|(key, value)| (key.to_owned(), value)).collect()
+    targets.into_iter().chain(key_ids).chain(others).map(|(key, value)| (key.to_owned(), value)).collect()
 }
 
 /// Parses a digest written by `key_values`.
@@ -66,11 +70,17 @@ pub(super) fn record(identity: Identity, state: &NodeState) -> Option<Record> {
         has_stalled: state.get("has_stalled") == Some("true"),
         side: state.get("side").and_then(|side| side.parse().ok()).map(Side::from_number).unwrap_or_default(),
         is_seed: state.get("is_seed") == Some("true"),
+        key_ids: state.get("key_ids").and_then(key_ids),
         internal_keys: state.get("internal_keys").and_then(|keys| keys.parse().ok()).unwrap_or_default(),
         uncompared_keys: state.get("uncompared_keys").and_then(|keys| keys.parse().ok()).unwrap_or_default(),
         policy: state.get("policy").and_then(|policy| policy.parse().ok()).unwrap_or_default(),
         backlogs: state.get("backlogs").map_or(Backlogs::Unknown, Backlogs::parse),
     })
+}
+
+fn key_ids(text: &str) -> Option<KeyIds> {
+    let mut ids = text.split(' ').map_while(|id| u16::from_str_radix(id, 16).ok()).map(KeyId);
+    Some(KeyIds { active: ids.next()?, secondary: ids.next() })
 }
 
 fn placement(text: &str) -> Option<Version> {

@@ -3,6 +3,7 @@
 use std::{fmt, net::SocketAddr, sync::Arc};
 
 use super::{Backlogs, Side};
+use crate::auth::KeyIds;
 use crate::ownership::KeysDigest;
 use crate::placement::Version as Placement;
 use crate::quorum::PartitionPolicy;
@@ -132,6 +133,8 @@ pub(crate) struct Record {
     pub(crate) side: Side,
     /// Whether its join addresses list no peer, so that it would start alone after losing its storage.
     pub(crate) is_seed: bool,
+    /// Its cluster keys. Release 1.3.0, which does not encrypt with a key, publishes none.
+    pub(crate) key_ids: Option<KeyIds>,
 }
 
 impl Record {
@@ -155,6 +158,7 @@ impl Record {
             has_stalled: false,
             side: Side::default(),
             is_seed: false,
+            key_ids: None,
             policy: PartitionPolicy::default(),
             backlogs: Backlogs::default(),
         }
@@ -186,6 +190,8 @@ impl Record {
 
     /// Returns whether this record is newer than `other`, which has the same name.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
-        (self.identity.generation, self.counter) > (other.identity.generation, other.counter)
+        // Release 1.3.0 relays records without their key IDs, so the original replaces such a copy.
+        let rank = |record: &Self| (record.identity.generation, record.counter, record.key_ids.is_some());
+        rank(self) > rank(other)
     }
 }

@@ -171,7 +171,7 @@ impl Cluster {
         let node = start(config.clone(), metrics, environment);
 
         let shared = Shared {
-            inbound: Inbound::new(node.transport.clone(), config.tls.is_some()),
+            inbound: Inbound::new(node.transport.clone()),
             tasks: Mutex::new(vec![node.task.clone()]),
             config,
             handle: handle.clone(),
@@ -217,7 +217,9 @@ impl Cluster {
     /// without downtime; see [`Key`]. Has no effect in a cluster without a key, which the change would split.
     pub fn renew_key(&self, key: Key) {
         if self.shared.config.key.is_some() {
+            let ids = key.ids();
             self.shared.node.transport.local.key.store(Some(Arc::new(key)));
+            self.command(Input::KeyIds(ids));
         }
     }
 
@@ -432,10 +434,17 @@ impl Cluster {
         self.shared.config.advertise_addr.ip().is_loopback()
     }
 
-    /// Whether the traffic between nodes is encrypted.
+    /// Whether the traffic to all current peers is encrypted; see [`Self::is_encrypted_to`].
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
-        self.shared.config.tls.is_some()
+        self.peers().iter().all(|peer| self.is_encrypted_to(peer))
+    }
+
+    /// Whether the traffic to `peer` is encrypted. That needs TLS, or a key and a peer that encrypts with it.
+    #[must_use]
+    pub fn is_encrypted_to(&self, peer: &Peer) -> bool {
+        let Config { tls, key, .. } = &*self.shared.config;
+        tls.is_some() || (key.is_some() && peer.key_ids.is_some())
     }
 
     /// The cluster's name; part of every key's phase.

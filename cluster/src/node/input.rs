@@ -14,6 +14,7 @@ use super::{
     placement_job::{PlacementResult, PlacementSnapshot},
 };
 use crate::{
+    auth::KeyIds,
     claims::{NodeSender, Request},
     gossip::GossipedNode,
     membership::{Backlogs, Identity, Record},
@@ -51,6 +52,8 @@ pub(super) enum Input {
     Leave(LeaveInput),
     /// The hash of the configuration, for peers to compare.
     ConfigHash(String),
+    /// The cluster keys that the node has loaded.
+    KeyIds(KeyIds),
     /// The queues that are behind.
     Backlogs(Backlogs),
     Tick,

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use crate::auth::KeyIds;
 use crate::membership::{Backlogs, Record, State};
 use crate::placement::Version;
 
@@ -45,6 +46,8 @@ pub struct Peer {
     pub clock_ahead_ms: Option<i64>,
     /// Its queues that are behind.
     pub backlogs: Backlogs,
+    /// Its cluster keys. `None` if it has none, or if its version does not encrypt with them.
+    pub key_ids: Option<KeyIds>,
 }
 
 /// This node's observations of a peer, in addition to the peer's own record.
@@ -79,6 +82,7 @@ impl Peer {
             keys_differ: observations.keys_differ,
             clock_ahead_ms: observations.clock_ahead_ms,
             backlogs: record.backlogs.clone(),
+            key_ids: record.key_ids,
         }
     }
 }

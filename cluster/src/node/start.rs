@@ -21,6 +21,7 @@ use super::{
     status::Status,
 };
 use crate::{
+    auth::Key,
     clock::Clock,
     config::Config,
     gossip,
@@ -90,6 +91,7 @@ fn local(cx: &Context, clock: &Clock) -> LocalNode {
     LocalNode {
         protocols: config.protocols,
         key: ArcSwapOption::from_pointee(config.key.clone()),
+        has_tls: config.tls.is_some(),
         ..LocalNode::new(&config.cluster_name, cx.me().clone(), clock.clone(), cx.metrics.clone())
     }
 }
@@ -101,6 +103,7 @@ fn first_record(config: &Config, generation: u64) -> Record {
         version: config.version.clone(),
         zone: config.zone.clone(),
         policy: config.partition_policy,
+        key_ids: config.key.as_ref().map(Key::ids),
         ..Record::new(identity)
     }
 }

@@ -225,7 +225,7 @@ pub(crate) fn serve(inbound: &Inbound, request: Request<Incoming>) -> Response<S
         );
     }
 
-    if inbound.needs_tls {
+    if inbound.needs_tls() {
         let channel = request.extensions().get().copied().unwrap_or(Channel::Plain);
         if channel != Channel::Verified {
             let detail = if channel == Channel::Plain {

@@ -28,14 +28,16 @@ const LINGER: Duration = Duration::from_secs(2);
 pub(crate) struct Inbound {
     transport: Arc<Transport>,
     handshakes: Arc<Semaphore>,
-    /// Whether streams require TLS with a verified certificate.
-    pub(crate) needs_tls: bool,
 }
 
 impl Inbound {
-    pub(crate) fn new(transport: Arc<Transport>, needs_tls: bool) -> Self {
-        let handshakes = Arc::new(Semaphore::new(MAX_HANDSHAKES));
-        Self { transport, handshakes, needs_tls }
+    pub(crate) fn new(transport: Arc<Transport>) -> Self {
+        Self { transport, handshakes: Arc::new(Semaphore::new(MAX_HANDSHAKES)) }
+    }
+
+    /// Returns whether streams require TLS with a verified certificate.
+    pub(crate) fn needs_tls(&self) -> bool {
+        self.transport.local.has_tls
     }
 
     /// Counts and logs a peer that was rejected before it could open a stream.

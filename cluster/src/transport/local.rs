@@ -19,6 +19,8 @@ pub(crate) struct LocalNode {
     pub(crate) protocols: Protocols,
     pub(crate) cluster: Arc<str>,
     pub(crate) key: ArcSwapOption<Key>,
+    /// Whether the connections below the streams use TLS, so that the key need not encrypt them.
+    pub(crate) has_tls: bool,
     pub(crate) record: watch::Sender<Record>,
     pub(crate) members: Mutex<Summary>,
     pub(crate) heartbeats: Heartbeats,
@@ -33,6 +35,7 @@ impl LocalNode {
             protocols: Protocols::SUPPORTED,
             cluster: cluster.into(),
             key: ArcSwapOption::empty(),
+            has_tls: false,
             record: watch::Sender::new(record),
             members: Mutex::default(),
             heartbeats: Heartbeats::default(),

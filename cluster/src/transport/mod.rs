@@ -1,11 +1,12 @@
 //! Streams between peers. Each pair has a persistent stream that carries gossip, ownership messages, node
-//! records and requests. This module opens, frames, authenticates and queues for streams. The node decides
-//! whom to dial and when, and interprets the messages.
+//! records and requests. This module opens, frames, authenticates, encrypts and queues for streams. The node
+//! decides whom to dial and when, and interprets the messages.
 
 mod alloy;
 pub(crate) mod clock_skew;
 mod compression;
 mod connector;
+mod encryption;
 pub(crate) mod event;
 mod failure;
 pub(crate) mod frame;

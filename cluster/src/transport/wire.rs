@@ -9,6 +9,7 @@ use prost::{
     encoding::{DecodeContext, decode_key, skip_field},
 };
 
+use crate::auth::{KeyId, KeyIds};
 use crate::call::{Rejection, RejectionKind};
 use crate::membership::{
     Backlogs, Identity, MAX_NAME_BYTES, Phase, QueueId, Record, Side, State, table::MAX_NODES,
@@ -76,6 +77,12 @@ pub(crate) struct Node {
     /// The number of keys that are not in the digest.
     #[prost(uint64, tag = "27")]
     pub(crate) uncompared_keys: u64,
+    /// The [`KeyId`] of the active cluster key.
+    #[prost(uint32, optional, tag = "28")]
+    pub(crate) active_key: Option<u32>,
+    /// The [`KeyId`] of a further cluster key.
+    #[prost(uint32, optional, tag = "29")]
+    pub(crate) secondary_key: Option<u32>,
 }
 
 /// A list of [`QueueId`].
@@ -134,6 +141,9 @@ pub(crate) struct Hello {
     /// The dialled address. A peer that omits it needs simplex streams, and is rejected.
     #[prost(string, tag = "10")]
     pub(crate) dialled: String,
+    /// Whether the opener offers to encrypt the stream with the key. Release 1.3.0 does not.
+    #[prost(bool, tag = "11")]
+    pub(crate) encryption: bool,
 }
 
 /// Compression against the previous message; see [`super::compression`].
@@ -159,6 +169,9 @@ pub(crate) struct Challenge {
     /// enumeration, the field would be omitted for the first variant.
     #[prost(int32, tag = "6")]
     pub(crate) mode: i32,
+    /// Whether a TLS handshake follows the proof, because both sides encrypt with the key.
+    #[prost(bool, tag = "7")]
+    pub(crate) encryption: bool,
 }
 
 /// Whether a persistent stream stays open.
@@ -405,6 +418,8 @@ impl Node {
             has_stalled: self.has_stalled,
             side: Side::from_number(self.side),
             is_seed: self.is_seed,
+            key_ids: key_id(self.active_key)
+                .map(|active| KeyIds { active, secondary: key_id(self.secondary_key) }),
             policy: PartitionPolicy::from_number(self.policy),
             backlogs: match &self.backlogs {
                 Some(queues) => queues.ids.iter().copied().map(QueueId).collect(),
@@ -437,6 +452,8 @@ impl From<&Record> for Node {
             has_stalled: record.has_stalled,
             side: record.side.number(),
             is_seed: record.is_seed,
+            active_key: record.key_ids.map(|ids| ids.active.0.into()),
+            secondary_key: record.key_ids.and_then(|ids| ids.secondary).map(|id| id.0.into()),
             silent_ms: 0,
             policy: record.policy.number(),
             backlogs: match &record.backlogs {
@@ -447,6 +464,10 @@ impl From<&Record> for Node {
             },
         }
     }
+}
+
+fn key_id(field: Option<u32>) -> Option<KeyId> {
+    field?.try_into().ok().map(KeyId)
 }
 
 fn identity(name: &str, generation: u64, addr: &str) -> Option<Identity> {
@@ -484,6 +505,8 @@ mod tests {
             has_stalled: true,
             side: Side::Minority.number(),
             is_seed: true,
+            active_key: Some(0),
+            secondary_key: Some(0xffff),
             silent_ms: 0,
             policy: PartitionPolicy::Majority.number(),
             backlogs: Some(Queues { ids: vec![6] }),

@@ -104,6 +104,37 @@ async fn pair_with_relay() -> (Relay, Node, Node) {
 }
 
 #[tokio::test]
+async fn relay_cannot_read_requests_between_nodes_with_a_key() {
+    let (relay, a, b) = pair_with_relay().await;
+    let body = Bytes::from("a log line\n".repeat(100_000));
+
+    a.cluster.calls().serve(&TestCall("echo"), |body| async move { Ok(body) });
+    assert_eq!(b.cluster.calls().ask(&TestCall("echo"), "a", &body).await, Ok(body.clone()));
+
+    let recorded = relay.recorded().concat();
+    assert!(recorded.len() > body.len(), "the request must pass the relay");
+    assert!(!recorded.windows(10).any(|window| window == b"a log line"));
+    assert!(a.cluster.is_encrypted() && b.cluster.is_encrypted());
+}
+
+/// The raw client speaks the protocol of release 1.3.0, and its records have no key IDs.
+#[tokio::test]
+async fn cluster_is_not_encrypted_while_a_member_uses_the_plain_protocol() {
+    let nodes = cluster_of_three().await;
+    let a = &nodes[0];
+    assert!(a.cluster.is_encrypted());
+
+    let rogue = displace_rogue(&nodes).await;
+    let record = NodeRecord { counter: rogue.counter + 1000, ..rogue };
+    let _client = connect_as(record, a.addr, CLUSTER, Some(SECRET)).await;
+    wait_until(TIMEOUT, "the record has arrived", || !a.cluster.is_encrypted()).await;
+
+    let peers = a.cluster.peers();
+    let plain = peers.iter().filter(|peer| !a.cluster.is_encrypted_to(peer));
+    assert_eq!(Vec::from_iter(plain.map(|peer| &peer.name)), ["rogue"]);
+}
+
+#[tokio::test]
 async fn replayed_handshake_is_rejected() {
     let (relay, a, _b) = pair_with_relay().await;
     let before = rejection_count(&a, "key");

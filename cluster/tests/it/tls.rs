@@ -303,6 +303,10 @@ async fn key_is_rotated_without_restart() {
         }
     };
     renew(format!("{old}\n{new}"));
+    wait_until(TIMEOUT, "all nodes report both keys", || {
+        seed.cluster.peers().iter().all(|peer| peer.key_ids.is_some_and(|ids| ids.secondary.is_some()))
+    })
+    .await;
     let with_old = start("c", &[seed.addr], old).await;
     wait_until(TIMEOUT, "a node with the old key joins", || {
         participants(&with_old.cluster) == ["a", "b", "c"]

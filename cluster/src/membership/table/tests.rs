@@ -78,6 +78,7 @@ fn record(name: &str, generation: u64, counter: u64) -> Record {
         has_stalled: false,
         side: crate::membership::Side::Undecided,
         is_seed: false,
+        key_ids: None,
         backlogs: Backlogs::default(),
         policy: crate::quorum::PartitionPolicy::Majority,
     }
@@ -275,6 +276,16 @@ fn only_newer_process_with_own_name_supersedes() {
     fixture.table.merge_relayed(record("me", 2, 1), fixture.now);
     assert_eq!(fixture.table.take_changes(), [Change::Superseded(identity("me", 2))]);
     assert_eq!(fixture.alive(), [""; 0]);
+}
+
+#[test]
+fn record_with_key_ids_replaces_a_relayed_copy_without_them() {
+    let copy = record("a", 1, 5);
+    let key_ids = Some(crate::Key::new(b"0123456789abcdef").unwrap().ids());
+    let original = Record { key_ids, ..copy.clone() };
+
+    assert!(original.supersedes(&copy) && !copy.supersedes(&original));
+    assert!(record("a", 2, 1).supersedes(&original), "a node that was downgraded has no key IDs");
 }
 
 #[test]

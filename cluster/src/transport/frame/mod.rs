@@ -1,11 +1,11 @@
 //! The framing of a stream: `u32 length | u8 kind | u8 flags | payload | MAC`.
 //!
-//! The big-endian length counts everything after it. The MAC is present only once a key has been agreed, and
-//! covers the bytes on the wire, compressed or not. Long messages are fragmented so that gossip never waits
-//! behind one. Every length is checked before memory is allocated for it. `wire` and the callers define the
-//! payloads.
+//! The big-endian length counts everything after it. Once a key has been agreed, the frames are either
+//! encrypted as a whole, or have a MAC that covers the bytes on the wire, compressed or not. Long messages
+//! are fragmented so that gossip never waits behind one. Every length is checked before memory is allocated
+//! for it. `wire` and the callers define the payloads.
 
-use std::{pin::Pin, time::Duration};
+use std::{io, pin::Pin, time::Duration};
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures_util::{Stream, StreamExt};
@@ -13,7 +13,10 @@ use tokio::{sync::mpsc, time::timeout};
 
 use prometheus::IntCounter;
 
-use super::compression::{self, CompressionContext, DecompressError};
+use super::{
+    compression::{self, CompressionContext, DecompressError},
+    encryption::Encryption,
+};
 use crate::{
     auth::{FrameMac, MAC_BYTES},
     ownership::MAX_FRAME_BYTES,
@@ -82,6 +85,8 @@ pub(crate) enum FrameKind {
     Pong = 11,
     /// An indirect probe ([`super::wire::Probe`]).
     Probe = 12,
+    /// Records of the TLS handshake between the proof and the acceptance ([`super::encryption`]).
+    Tls = 13,
     /// A report for the `majority` policy (`quorum_report`). Sent only to nodes with that policy.
     QuorumReport = 20,
     /// An ownership message prefixed with the number that proves its age. Sent only to nodes with the
@@ -105,6 +110,7 @@ impl FrameKind {
             10 => Self::Ping,
             11 => Self::Pong,
             12 => Self::Probe,
+            13 => Self::Tls,
             20 => Self::QuorumReport,
             21 => Self::StampedOwnership,
             _ => return None,
@@ -158,6 +164,8 @@ pub(crate) enum FrameError {
     UnexpectedFragment,
     #[error("frame MAC verification failed: the frame was modified, replayed or reordered in transit")]
     BadMac,
+    #[error("the encrypted data was modified, replayed or reordered in transit: {0}")]
+    Encryption(String),
     #[error("failed to decompress a frame to its declared length")]
     BadCompression,
     #[error("the stream ended within a frame")]
@@ -171,6 +179,10 @@ pub(crate) enum FrameError {
 }
 
 impl FrameError {
+    pub(super) fn encryption(error: io::Error) -> Self {
+        Self::Encryption(error.to_string())
+    }
+
     /// Whether the peer broke the protocol, as opposed to the network or the peer going away.
     pub(crate) fn is_violation(&self) -> bool {
         !matches!(self, Self::Truncated | Self::Closed | Self::WriteTimeout | Self::Broken(_))
@@ -193,6 +205,7 @@ pub(crate) struct FrameReader {
     chunks: Chunks,
     buffer: BytesMut,
     frame_mac: Option<Box<FrameMac>>,
+    encryption: Option<Encryption>,
     max_payload: usize,
     partial: Vec<(FrameKind, BytesMut)>,
     /// Set once compression has been negotiated.
@@ -208,6 +221,7 @@ impl FrameReader {
             chunks,
             buffer: BytesMut::new(),
             frame_mac: None,
+            encryption: None,
             max_payload,
             partial: Vec::new(),
             context: None,
@@ -224,6 +238,13 @@ impl FrameReader {
     /// Accepts compressed payloads from the next frame on.
     pub(crate) fn enable_compression(&mut self) {
         self.context = Some(CompressionContext::default());
+    }
+
+    /// Decrypts everything after the last frame that was returned.
+    pub(super) fn enable_encryption(&mut self, encryption: Encryption) -> Result<(), FrameError> {
+        self.encryption = Some(encryption);
+        let records = std::mem::take(&mut self.buffer);
+        self.append(&records)
     }
 
     /// Accepts full-length frames from the next frame on, and requires MACs if `frame_mac` is set.
@@ -251,13 +272,23 @@ impl FrameReader {
                     if let Some(byte_counter) = &self.byte_counter {
                         byte_counter.inc_by(chunk.len() as u64);
                     }
-                    self.buffer.extend_from_slice(&chunk);
+                    self.append(&chunk)?;
                 }
                 Some(Err(error)) => return Err(FrameError::Broken(error)),
                 None if self.buffer.is_empty() => return Ok(None),
                 None => return Err(FrameError::Truncated),
             }
         }
+    }
+
+    fn append(&mut self, chunk: &[u8]) -> Result<(), FrameError> {
+        match &self.encryption {
+            Some(encryption) => {
+                encryption.decrypt(chunk, &mut self.buffer).map_err(FrameError::encryption)?
+            }
+            None => self.buffer.extend_from_slice(chunk),
+        }
+        Ok(())
     }
 
     fn take_frame(&mut self) -> Result<Option<(FrameKind, bool, Bytes)>, FrameError> {
@@ -355,6 +386,7 @@ impl FrameReader {
 pub(crate) struct FrameWriter {
     chunks: mpsc::Sender<Bytes>,
     frame_mac: Option<Box<FrameMac>>,
+    encryption: Option<Encryption>,
     /// Set once compression has been negotiated.
     context: Option<CompressionContext>,
     byte_counter: Option<IntCounter>,
@@ -362,7 +394,7 @@ pub(crate) struct FrameWriter {
 
 impl FrameWriter {
     pub(crate) fn new(chunks: mpsc::Sender<Bytes>) -> Self {
-        Self { chunks, frame_mac: None, context: None, byte_counter: None }
+        Self { chunks, frame_mac: None, encryption: None, context: None, byte_counter: None }
     }
 
     /// Counts the sent wire bytes.
@@ -374,6 +406,11 @@ impl FrameWriter {
     /// Compresses payloads from the next frame on, where that reduces their size.
     pub(crate) fn enable_compression(&mut self) {
         self.context = Some(CompressionContext::default());
+    }
+
+    /// Encrypts from the next frame on.
+    pub(super) fn enable_encryption(&mut self, encryption: Encryption) {
+        self.encryption = Some(encryption);
     }
 
     /// Adds MACs from the next frame on if `frame_mac` is set.
@@ -415,10 +452,15 @@ impl FrameWriter {
             frame.put_slice(&frame_mac.next(&header, &fragment));
         }
 
+        let frame = match &self.encryption {
+            Some(encryption) => encryption.encrypt(&frame).map_err(FrameError::encryption)?,
+            None => frame.freeze(),
+        };
+
         if let Some(byte_counter) = &self.byte_counter {
             byte_counter.inc_by(frame.len() as u64);
         }
-        match timeout(WRITE_TIMEOUT, self.chunks.send(frame.freeze())).await {
+        match timeout(WRITE_TIMEOUT, self.chunks.send(frame)).await {
             Ok(Ok(())) => Ok(has_more),
             Ok(Err(_)) => Err(FrameError::Closed),
             Err(_) => Err(FrameError::WriteTimeout),

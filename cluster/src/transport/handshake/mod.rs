@@ -1,20 +1,23 @@
-//! The stream handshake: hello, challenge, proof, accept.
+//! The stream handshake: hello, challenge, proof, TLS if there is a key, accept.
 //!
 //! The protocol version and cluster name are checked first, then the key on both sides, then whether the node
 //! may use its name and is reachable at its advertised address. Each check has its own rejection reason, so
-//! that both sides can report which one failed. After the handshake, every frame carries a MAC if there is a
-//! key.
+//! that both sides can report which one failed. The proof covers the hello and the challenge, so a third
+//! party cannot remove the offer of encryption from them. Without encryption, a key adds a MAC to every later
+//! frame.
 
 use std::{future::Future, net::SocketAddr};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use prost::Message;
 use tokio::time::timeout;
 
 use super::{
     DialError, LocalNode, Pipe, RejectReason,
+    encryption::Encryption,
     frame::{Frame, FrameError, FrameKind, FrameReader, FrameWriter},
     protocol::Protocols,
+    stream::Side,
     timeouts::HANDSHAKE_TIMEOUT,
     wire::{self, Accept, COMPRESSION, Challenge, Hello, Intent, Mode, Node, Nodes, Proof, Reject},
 };
@@ -57,8 +60,17 @@ struct ValidHello {
     hello: PeerHello,
     /// The compression methods that the opener supports.
     compression: u32,
+    /// Whether both sides encrypt with the key.
+    is_encrypted: bool,
     /// The negotiated protocol version.
     protocol: u32,
+}
+
+/// What the accepter has selected in its challenge.
+struct Terms {
+    compression: u32,
+    mode: Mode,
+    is_encrypted: bool,
 }
 
 /// A stream that was not accepted.
@@ -97,17 +109,29 @@ async fn open_steps(
     writer.send(FrameKind::Hello, hello.clone()).await?;
 
     let challenge = expect_frame(&mut reader, FrameKind::Challenge).await?;
-    let (compression, mode) = check_challenge(&challenge, local, key.is_some())?;
+    let Terms { compression, mode, is_encrypted } = check_challenge(&challenge, local, key.is_some())?;
 
     let transcript = auth::transcript(&hello, &challenge);
     let tag = key.as_ref().map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
     writer.send(FrameKind::Proof, Proof { tag }.encode_to_vec()).await?;
 
+    if let Some(key) = key.as_deref().filter(|_| is_encrypted) {
+        let encryption = Encryption::new(key, &transcript, Side::Opener).map_err(FrameError::encryption)?;
+        while encryption.is_handshaking() {
+            let records = expect_frame(&mut reader, FrameKind::Tls).await?;
+            encryption
+                .decrypt(&records, &mut BytesMut::new())
+                .map_err(|error| rejected(RejectReason::Key, tls_failure_detail(&error)))?;
+            send_tls(&mut writer, &encryption).await?;
+        }
+        start_encryption(&mut reader, &mut writer, encryption)?;
+    }
+
     let accept = expect_frame(&mut reader, FrameKind::Accept).await?;
     let nodes = check_accept(&accept, key.as_deref(), &transcript)?;
     let peer = nodes.sender.as_ref().and_then(Node::record).ok_or_else(|| protocol_error("peer record"))?;
 
-    let (outgoing, incoming) = frame_macs(key.as_deref(), &transcript);
+    let (outgoing, incoming) = frame_macs(key.as_deref().filter(|_| !is_encrypted), &transcript);
     establish(&mut reader, &mut writer, (incoming, outgoing), compression);
     Ok(Session { reader, writer, peer, nodes, intent, mode })
 }
@@ -124,11 +148,11 @@ fn hello(local: &LocalNode, addr: SocketAddr, intent: Intent, keyed: bool) -> He
         members_hash: local.members().hash,
         compression: COMPRESSION,
         dialled: addr.to_string(),
+        encryption: keyed && !local.has_tls,
     }
 }
 
-/// Returns the negotiated compression methods and the mode.
-fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<(u32, Mode), DialError> {
+fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Terms, DialError> {
     let challenge = Challenge::decode(payload).map_err(|_| protocol_error("challenge"))?;
 
     if !local.protocols.contains(challenge.protocol.max(1)) {
@@ -154,7 +178,26 @@ fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<(u3
     }
 
     let mode = Mode::try_from(challenge.mode).map_err(|_| protocol_error("challenge"))?;
-    Ok((challenge.compression, mode))
+    Ok(Terms { compression: challenge.compression, mode, is_encrypted: challenge.encryption })
+}
+
+/// Sends the pending messages of the TLS handshake, if there are any.
+async fn send_tls(writer: &mut FrameWriter, encryption: &Encryption) -> Result<(), FrameError> {
+    let records = encryption.encrypt(&[]).map_err(FrameError::encryption)?;
+    if records.is_empty() { Ok(()) } else { writer.send(FrameKind::Tls, records).await }
+}
+
+fn start_encryption(
+    reader: &mut FrameReader,
+    writer: &mut FrameWriter,
+    encryption: Encryption,
+) -> Result<(), FrameError> {
+    writer.enable_encryption(encryption.clone());
+    reader.enable_encryption(encryption)
+}
+
+fn tls_failure_detail(error: &std::io::Error) -> String {
+    format!("the TLS handshake with the cluster key failed: {error}")
 }
 
 /// Applies the negotiated MACs and compression to all further frames.
@@ -236,24 +279,54 @@ where
     let valid_hello = check_hello(&hello, local, key.is_some(), claimed)?;
 
     let compression = valid_hello.compression & COMPRESSION;
-    let protocol = valid_hello.protocol;
-    let mode = valid_hello.hello.mode.into();
-    let challenge =
-        Challenge { nonce: nonce(), keyed: key.is_some(), compression, protocol, textual_key: true, mode }
-            .encode_to_vec();
+    let ValidHello { protocol, is_encrypted, .. } = valid_hello;
+    let challenge = Challenge {
+        nonce: nonce(),
+        keyed: key.is_some(),
+        compression,
+        protocol,
+        textual_key: true,
+        mode: valid_hello.hello.mode.into(),
+        encryption: is_encrypted,
+    };
+    let challenge = challenge.encode_to_vec();
     writer.send(FrameKind::Challenge, challenge.clone()).await.map_err(reject_frame_error)?;
 
     let proof = receive(&mut reader, FrameKind::Proof).await?;
     let transcript = auth::transcript(&hello, &challenge);
     let key = check_proof(&proof, key.as_deref(), &transcript)?;
 
+    if let Some(key) = key.as_ref().filter(|_| is_encrypted) {
+        accept_tls(&mut reader, writer, key, &transcript).await?;
+    }
+
     let nodes = admit(valid_hello.hello.clone()).await?;
     let body = nodes.encode_to_vec();
     let tag = key.as_ref().map(|key| key.accepter_proof(&transcript, &body).to_vec()).unwrap_or_default();
     writer.send(FrameKind::Accept, Accept { body, tag }.encode_to_vec()).await.map_err(reject_frame_error)?;
 
-    establish(&mut reader, writer, frame_macs(key.as_ref(), &transcript), compression);
+    let macs = frame_macs(key.as_ref().filter(|_| !is_encrypted), &transcript);
+    establish(&mut reader, writer, macs, compression);
     Ok((reader, valid_hello.hello))
+}
+
+/// Performs the accepting side of the TLS handshake, and encrypts all further frames.
+async fn accept_tls(
+    reader: &mut FrameReader,
+    writer: &mut FrameWriter,
+    key: &Key,
+    transcript: &Tag,
+) -> Result<(), Reject> {
+    let reject = |error| RejectReason::Key.reject(tls_failure_detail(&error));
+    let encryption = Encryption::new(key, transcript, Side::Accepter).map_err(reject)?;
+    send_tls(writer, &encryption).await.map_err(reject_frame_error)?;
+
+    while encryption.is_handshaking() {
+        let records = receive(reader, FrameKind::Tls).await?;
+        encryption.decrypt(&records, &mut BytesMut::new()).map_err(reject)?;
+        send_tls(writer, &encryption).await.map_err(reject_frame_error)?;
+    }
+    start_encryption(reader, writer, encryption).map_err(reject_frame_error)
 }
 
 fn check_hello(
@@ -302,9 +375,10 @@ fn check_hello(
     }
 
     let compression = hello.compression;
+    let is_encrypted = keyed && hello.encryption;
     let (intent, mode) = negotiate_mode(local, &peer, intent, &hello.dialled);
     let hello = PeerHello { peer, intent, members_hash: hello.members_hash, mode };
-    Ok(ValidHello { hello, compression, protocol })
+    Ok(ValidHello { hello, compression, is_encrypted, protocol })
 }
 
 /// Determines a stream's intent and mode. Only one node of a pair may open the duplex stream, so there are

@@ -1,6 +1,10 @@
 //! Tests of the handshake.
 
+use std::sync::Arc;
+
 use arc_swap::ArcSwapOption;
+use futures_util::TryStreamExt as _;
+use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::*;
@@ -74,6 +78,125 @@ async fn handshake_exchanges_identities_and_frames_flow() {
     }
 }
 
+/// The bytes that have passed between two nodes, in both directions.
+type Traffic = Arc<Mutex<Vec<u8>>>;
+
+/// Like `handshake`, through a relay that records the traffic and passes each chunk through `edit`.
+async fn relayed_handshake(
+    opener: &LocalNode,
+    accepter: &LocalNode,
+    edit: fn(Bytes) -> Bytes,
+) -> (Result<Session, DialError>, Result<Session, RejectedStream>, Traffic) {
+    let traffic = Traffic::default();
+    let relayed = |Pipe { outgoing, incoming }| {
+        let traffic = traffic.clone();
+        let incoming = incoming.map_ok(edit).inspect_ok(move |chunk| traffic.lock().extend(chunk));
+        Pipe { outgoing, incoming: Box::pin(incoming) }
+    };
+
+    let (dialed, accepted) = pipes();
+    let me = accepter.record();
+    let (opened, accepted) = tokio::join!(
+        open(relayed(dialed), opener, accepter.identity().addr, Intent::Link),
+        accept(relayed(accepted), accepter, |hello| admit_all(hello, me)),
+    );
+    (opened, accepted, traffic)
+}
+
+fn contains(traffic: &Traffic, text: &str) -> bool {
+    traffic.lock().windows(text.len()).any(|window| window == text.as_bytes())
+}
+
+/// Sends a message in each direction, and returns whether the relay could read each.
+async fn readable_messages(opener: &LocalNode, accepter: &LocalNode) -> [bool; 2] {
+    let (opened, accepted, traffic) = relayed_handshake(opener, accepter, |chunk| chunk).await;
+    let (mut opened, mut accepted) = (opened.unwrap(), accepted.unwrap());
+
+    opened.writer.send(FrameKind::Request, "a span").await.unwrap();
+    assert_eq!(accepted.reader.next().await.unwrap().unwrap().payload, "a span");
+    accepted.writer.send(FrameKind::Response, "a log line").await.unwrap();
+    assert_eq!(opened.reader.next().await.unwrap().unwrap().payload, "a log line");
+
+    ["a span", "a log line"].map(|text| contains(&traffic, text))
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_encrypts_both_directions() {
+    for (key, is_readable) in [(None, true), (Some(KEY), false)] {
+        let readable = readable_messages(&local("a", "blue", key), &local("b", "blue", key)).await;
+        assert_eq!(readable, [is_readable; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_encrypts_the_member_list() {
+    let (a, b) = (local("a", "blue", Some(KEY)), local("the accepter", "blue", Some(KEY)));
+    let (opened, _, traffic) = relayed_handshake(&a, &b, |chunk| chunk).await;
+
+    assert_eq!(&*opened.unwrap().peer.identity.name, "the accepter");
+    assert!(!contains(&traffic, "the accepter"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn streams_are_encrypted_between_any_adjacent_steps_of_a_rotation() {
+    let new = "fedcba9876543210";
+    let steps = [KEY.to_owned(), format!("{KEY}\n{new}"), format!("{new}\n{KEY}"), new.to_owned()];
+
+    for pair in steps.windows(2) {
+        let (a, b) = (local("a", "blue", Some(&pair[0])), local("b", "blue", Some(&pair[1])));
+        assert_eq!(readable_messages(&a, &b).await, [false; 2]);
+        assert_eq!(readable_messages(&b, &a).await, [false; 2]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn key_does_not_encrypt_again_over_tls() {
+    let [a, b] = ["a", "b"].map(|name| LocalNode { has_tls: true, ..local(name, "blue", Some(KEY)) });
+    assert_eq!(readable_messages(&a, &b).await, [true; 2]);
+}
+
+/// Edits the message in a chunk that is one frame of `kind`.
+fn edit_frame<M: Message + Default>(chunk: Bytes, kind: FrameKind, edit: fn(&mut M)) -> Bytes {
+    if chunk[4] != kind as u8 {
+        return chunk;
+    }
+
+    let mut message = M::decode(&chunk[6..]).unwrap();
+    edit(&mut message);
+    let payload = message.encode_to_vec();
+    [&(payload.len() as u32 + 2).to_be_bytes()[..], &chunk[4..6], &payload].concat().into()
+}
+
+#[tokio::test(start_paused = true)]
+async fn handshake_fails_if_encryption_is_removed_in_transit() {
+    let edits: [fn(Bytes) -> Bytes; 2] = [
+        |chunk| edit_frame(chunk, FrameKind::Hello, |hello: &mut Hello| hello.encryption = false),
+        |chunk| {
+            edit_frame(chunk, FrameKind::Challenge, |challenge: &mut Challenge| challenge.encryption = false)
+        },
+    ];
+
+    for edit in edits {
+        let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
+        let (opened, accepted, _) = relayed_handshake(&a, &b, edit).await;
+
+        assert!(matches!(opened.err(), Some(DialError::Rejected { reason: RejectReason::Key, .. })));
+        assert_eq!(accepted.err().unwrap().reason, RejectReason::Key);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn opener_without_the_key_receives_nothing_that_is_derived_from_it() {
+    let (stranger, b) = (local("a", "blue", Some("fedcba9876543210")), local("b", "blue", Some(KEY)));
+    let (opened, _, _) = relayed_handshake(&stranger, &b, |chunk| {
+        assert!(chunk[4] != FrameKind::Tls as u8 && chunk[4] != FrameKind::Accept as u8);
+        chunk
+    })
+    .await;
+
+    assert!(opened.is_err());
+}
+
 #[tokio::test(start_paused = true)]
 async fn different_cluster_name_is_rejected_with_both_names() {
     let (reason, detail, accepter_reason) =
@@ -119,6 +242,7 @@ async fn accepter_without_key_fails_proof() {
                     protocol: 1,
                     textual_key: true,
                     mode: Mode::Duplex.into(),
+                    encryption: false,
                 }
                 .encode_to_vec(),
             )

@@ -1,4 +1,5 @@
-//! Keeps the credentials in request metadata off connections that are not encrypted.
+//! Keeps the credentials in request metadata off connections that are not encrypted: those of a cluster
+//! without a key or TLS, and those to nodes of release 1.3.0 without TLS.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -11,7 +12,7 @@ use crate::tenant::TenantKeys;
 
 /// Decides which request metadata may be sent to other nodes.
 pub(super) struct Disclosure {
-    is_encrypted: bool,
+    is_encrypted: AtomicBool,
     tenant_keys: TenantKeys,
     /// Stays set, because buffered data keeps the credentials after an exporter has stopped forwarding them.
     has_credentials: AtomicBool,
@@ -19,15 +20,20 @@ pub(super) struct Disclosure {
 
 impl Disclosure {
     pub fn new(is_encrypted: bool) -> Self {
-        Self { is_encrypted, tenant_keys: TenantKeys::default(), has_credentials: AtomicBool::new(false) }
+        Self {
+            is_encrypted: is_encrypted.into(),
+            tenant_keys: TenantKeys::default(),
+            has_credentials: false.into(),
+        }
+    }
+
+    /// Sets whether the connections to all members are encrypted.
+    pub fn set_encrypted(&self, is_encrypted: bool) {
+        self.is_encrypted.store(is_encrypted, Relaxed);
     }
 
     /// Reads which metadata the exporters behind `next` forward. `output` is the signal that they receive.
     pub fn refresh(&self, output: Kind, next: &Fanout<Otlp>) {
-        if self.is_encrypted {
-            return;
-        }
-
         next.for_each_metadata_policy(output, |policy| {
             self.has_credentials.fetch_or(policy.may_forward_credentials(), Relaxed);
         });
@@ -37,13 +43,14 @@ impl Disclosure {
     /// Returns whether all data must stay on this node, because its owner could not export it without
     /// credentials.
     pub fn forbids_forwarding(&self) -> bool {
-        self.has_credentials.load(Relaxed)
+        self.has_credentials.load(Relaxed) && !self.is_encrypted.load(Relaxed)
     }
 
     /// Removes all metadata but the tenant and the client's address, unless the connections are encrypted.
     pub fn restrict(&self, part: Part) -> Part {
         let has_metadata = |origin: &&Origin| !(origin.headers.is_empty() && origin.attributes.is_empty());
-        let Some(origin) = part.origin.as_deref().filter(|origin| !self.is_encrypted && has_metadata(origin))
+        let Some(origin) =
+            part.origin.as_deref().filter(|origin| !self.is_encrypted.load(Relaxed) && has_metadata(origin))
         else {
             return part;
         };

@@ -143,6 +143,10 @@ impl<T: Routed> Driver<T> {
             self.renegotiate();
         }
         self.update_ring();
+
+        // A member that has left is out of the ring by now, and a new one enters it only after a probe.
+        let is_encrypted = self.members.iter().all(|peer| self.shared.cluster.is_encrypted_to(peer));
+        self.shared.disclosure.set_encrypted(is_encrypted);
     }
 
     /// Ends the links to the nodes that are no longer members, except for those that may only be paused.

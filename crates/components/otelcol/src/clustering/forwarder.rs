@@ -32,8 +32,8 @@ const QUEUE_DIVISOR: usize = 16;
 const MAX_HANDOVER: Duration = Duration::from_secs(10);
 
 const NEEDS_ENCRYPTION: &str = "no data is forwarded to other nodes, because an exporter behind this component \
-    forwards request headers other than X-Scope-OrgID, which may be credentials; restart the nodes with cluster \
-    TLS or without those headers, or set `enabled = false` in `clustering`";
+    forwards request headers other than X-Scope-OrgID, which may be credentials; upgrade all nodes and give them a \
+    cluster key or TLS, remove those headers, or set `enabled = false` in `clustering`";
 
 /// Whether the component takes part in a ring.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

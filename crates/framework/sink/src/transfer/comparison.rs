@@ -13,7 +13,7 @@ use transfer::NodeName;
 use super::calls::ListEndpoints;
 use super::lag::{self, Lag, Trickle};
 use super::probe::{COMPARED_PEERS, PeerState, ProbeReply};
-use super::{Impairment, Registered, Sharing, Transfers};
+use super::{Impairment, Registered, Transfers};
 use crate::endpoint_key::EndpointKey;
 
 /// How often an endpoint is checked.
@@ -133,7 +133,7 @@ impl<P: Payload> Transfers<P> {
                 impairment.begin(&self.component, &endpoint.name, &cause);
 
                 // The first transfer waits for the targets to move, so that it includes their last scrapes.
-                if is_impaired && !peers.names.is_empty() && endpoint.sharing == Sharing::Backlog {
+                if is_impaired && !peers.names.is_empty() && endpoint.sharing.allows_all(&self.cluster) {
                     impairment.request_transfer();
                 }
             }

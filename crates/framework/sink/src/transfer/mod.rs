@@ -69,12 +69,19 @@ struct Registered<P: Payload> {
     sharing: Sharing,
 }
 
-/// What an endpoint sends to other nodes.
+/// The peers to which an endpoint sends its data.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Sharing {
-    Backlog,
-    /// Its data includes credentials, and the connections between the nodes are not encrypted.
-    ProbesOnly,
+    All,
+    /// Its data includes credentials.
+    Encrypted,
+}
+
+impl Sharing {
+    /// Returns whether the data may go to any current peer.
+    fn allows_all(self, cluster: &Cluster) -> bool {
+        self == Self::All || cluster.is_encrypted()
+    }
 }
 
 impl<P: Payload> Transfers<P> {
@@ -115,17 +122,17 @@ impl<P: Payload> Transfers<P> {
         queue: &Arc<Endpoint<P>>,
         adapter: Arc<dyn Adapter<P>>,
     ) -> Transfer<P> {
-        self.add(scope, queue, adapter, Sharing::Backlog)
+        self.add(scope, queue, adapter, Sharing::All)
     }
 
-    /// Like [`Transfers::register`], for a queue that may hold credentials. It is transferred only over TLS.
+    /// Like [`Transfers::register`], for a queue that may hold credentials. It is never transferred in
+    /// plain text.
     pub fn register_confidential(
         self: &Arc<Self>,
         scope: TransferScope<'_>,
         queue: &Arc<Endpoint<P>>,
     ) -> Transfer<P> {
-        let sharing = if self.cluster.is_encrypted() { Sharing::Backlog } else { Sharing::ProbesOnly };
-        self.add(scope, queue, Arc::new(Unchanged), sharing)
+        self.add(scope, queue, Arc::new(Unchanged), Sharing::Encrypted)
     }
 
     fn add(
@@ -309,7 +316,8 @@ impl<P: Payload> Transfer<P> {
             key: self.endpoint.key,
             router: self.endpoint.rerouting.get().map(|rerouting| rerouting.key),
             own_keys: self.transfers.keys(),
-            allowed: if self.endpoint.sharing == Sharing::Backlog { allowed } else { Some(Vec::new()) },
+            allowed,
+            sharing: self.endpoint.sharing,
         }
     }
 }

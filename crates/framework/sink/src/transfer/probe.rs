@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Body, Malformed, Peer, PeerCall, PeerError};
+use cluster::{Body, Cluster, Malformed, Peer, PeerCall, PeerError};
 use delivery::{Activity, ClassifiedError, ErrorKind, Outcome, Payload, Response};
 use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 
 use super::calls::KeyList;
-use super::{Registered, Sharing, Transfers};
+use super::{Registered, Transfers};
 use crate::endpoint_key::EndpointKey;
 
 /// The number of peers that repeat a probe.
@@ -213,12 +213,10 @@ impl<P: Payload> Registered<P> {
         Some(ProbeFailure { kind, cause })
     }
 
-    async fn probe_for_peer(&self) -> Option<ProbeReply> {
+    async fn probe_for_peer(&self, cluster: &Cluster) -> Option<ProbeReply> {
+        let may_share = self.sharing.allows_all(cluster);
         let queue = self.queue.upgrade()?;
-        let partition = match self.sharing {
-            Sharing::Backlog => queue.accepted_partition(),
-            Sharing::ProbesOnly => String::new(),
-        };
+        let partition = if may_share { queue.accepted_partition() } else { String::new() };
         let failure = self.send_probe(&partition).await.map(|failure| failure.kind);
 
         let status = queue.status();
@@ -227,7 +225,7 @@ impl<P: Payload> Registered<P> {
         let is_unused = !is_complete && status.delivered_at.is_none();
         let has_failed_lately = status.failed_at.is_some_and(|at| at.elapsed() < FAILURE_WINDOW);
         let was_slow_lately = status.slow_at.is_some_and(|at| at.elapsed() < FAILURE_WINDOW);
-        let lacks_metadata = is_unused || self.sharing == Sharing::ProbesOnly;
+        let lacks_metadata = is_unused || !may_share;
 
         let state = match failure {
             Some(FailureKind::NoResponse | FailureKind::ServerError | FailureKind::WrongUrl) => {
@@ -266,8 +264,11 @@ impl<P: Payload> Transfers<P> {
         self.cluster.calls().serve_on(&call, &self.runtime, move |peer_keys| {
             let transfers = weak.upgrade();
             async move {
-                let endpoint = transfers.ok_or("the component has stopped")?.counterpart(&peer_keys);
-                let reply = async { endpoint?.probe_for_peer().await }.await;
+                let transfers = transfers.ok_or("the component has stopped")?;
+                let endpoint = transfers.counterpart(&peer_keys);
+                let cluster = transfers.cluster.clone();
+                drop(transfers);
+                let reply = async { endpoint?.probe_for_peer(&cluster).await }.await;
 
                 Ok(reply.ok_or("the component has no such endpoint on this node")?)
             }

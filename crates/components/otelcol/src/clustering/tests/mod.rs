@@ -10,7 +10,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use cluster::memory::Network;
-use cluster::{Clock, Config};
+use cluster::{Clock, Config, Key};
 use component::{FootprintCell, Services, StateLimit};
 use model::flow::{Consume, MetadataPolicy, QueueControl, TenantKey, Visitor};
 use otlp::{Origin, Part};
@@ -94,8 +94,13 @@ struct Node<T: Routed> {
 }
 
 fn join(network: &Network, number: u8) -> Cluster {
+    join_with_key(network, number, None)
+}
+
+fn join_with_key(network: &Network, number: u8, key: Option<Key>) -> Cluster {
     let config = Config::new(format!("node-{number}"), format!("10.0.0.{number}:1").parse().unwrap());
-    let config = config.joining(["10.0.0.1:1", "10.0.0.2:1"]).unwrap();
+    let mut config = config.joining(["10.0.0.1:1", "10.0.0.2:1"]).unwrap();
+    config.key = key;
     let (clock, metrics) =
         (Clock::virtual_from(Duration::from_secs(1_800_000_000)), prometheus::Registry::new());
 
@@ -115,7 +120,10 @@ impl<T: Routed> Node<T> {
     }
 
     fn start_with(network: &Network, number: u8, settings: &str, footprint: Footprint) -> Self {
-        let cluster = join(network, number);
+        Self::start_in(join(network, number), settings, footprint)
+    }
+
+    fn start_in(cluster: Cluster, settings: &str, footprint: Footprint) -> Self {
         let cell = FootprintCell::default();
         let _ = cell.replace(footprint);
         let services = Services::default().with(cluster.clone()).with(cell);
@@ -514,11 +522,21 @@ async fn only_the_tenant_and_the_address_cross_an_unencrypted_connection() {
     assert_eq!(forwarded.grpc_port, origin().grpc_port);
 }
 
-#[test]
-fn all_metadata_crosses_an_encrypted_connection() {
-    let part = disclosure::Disclosure::new(true).restrict(deltas(1).into_parts().remove(0));
+#[tokio::test(start_paused = true)]
+async fn all_metadata_crosses_a_connection_that_the_key_encrypts() {
+    let network = Network::new();
+    let [sender, owner] = [1, 2].map(|number| {
+        let cluster = join_with_key(&network, number, Some(Key::new(b"0123456789abcdef").unwrap()));
+        Node::<DeltaToCumulative>::start_in(cluster, ENABLED, Footprint::default())
+    });
+    sender.exporter.forwards_credentials.store(true, Relaxed);
+    sleep(SETTLE).await;
 
-    assert_eq!(part.origin, Some(origin()));
+    sender.send(deltas(1));
+    sleep(SECOND).await;
+
+    assert_eq!(owner.output().remove(0).into_parts().remove(0).origin, Some(origin()));
+    assert_eq!(sender.component.problem(), None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -29,6 +29,7 @@ fn peer(name: &str) -> Peer {
         target_keys: None,
         keys_differ: false,
         clock_ahead_ms: None,
+        key_ids: None,
         backlogs: Backlogs::default(),
     }
 }
