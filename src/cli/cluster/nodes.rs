@@ -7,9 +7,9 @@ use clap::Args;
 use serde::{Deserialize, Serialize};
 
 use super::client::ClientArgs;
-use super::reason;
 use super::table::table;
 use super::watch::Watch;
+use super::{reason, rotation};
 
 /// List the nodes and how many targets each scrapes
 #[derive(Args)]
@@ -42,7 +42,7 @@ impl Nodes {
             } else {
                 ""
             };
-            nodes_table(nodes, &lost) + note
+            nodes_table(nodes, &lost) + &rotation::progress(nodes) + note
         })
     }
 }
@@ -91,6 +91,8 @@ struct Peer {
     config_hash: String,
     #[serde(default)]
     config_differs: bool,
+    #[serde(default)]
+    key_ids: Vec<String>,
     #[serde(default)]
     lost_nodes: Vec<LostNode>,
 }
@@ -156,6 +158,8 @@ pub(super) struct NodeRow {
     pub(super) config: String,
     /// Whether most nodes have another configuration.
     pub(super) config_differs: bool,
+    /// The IDs of its cluster keys, with the active one first.
+    pub(super) keys: Vec<String>,
     /// An explanation of an unusual share.
     pub(super) reason: Option<String>,
 }
@@ -183,6 +187,7 @@ fn nodes(peers: Vec<Peer>, shares: &Shares) -> Vec<NodeRow> {
                 clock_skew_seconds: peer.clock_skew_seconds,
                 config: peer.config_hash,
                 config_differs: peer.config_differs,
+                keys: peer.key_ids,
                 reason: None,
             }
         })
@@ -268,6 +273,7 @@ mod tests {
             clustered: true,
             config_hash: if target_keys < 3 { "0ff1ce".to_owned() } else { "abcdef".to_owned() },
             config_differs: target_keys < 3,
+            key_ids: Vec::new(),
             lost_nodes: Vec::new(),
         }
     }
