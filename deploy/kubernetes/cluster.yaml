@@ -461,6 +461,11 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            - name: COLLECTOR_SERVER_HTTP_ACCESS
+              value: local
+            # Commands in the container, such as those of lifecycle hooks, authenticate with the key.
+            - name: COLLECTOR_CLUSTER_KEY_FILE
+              value: /etc/collector/cluster/key
             - name: COLLECTOR_SHUTDOWN_GRACE_PERIOD
               value: "60s"
             - name: COLLECTOR_CLUSTER_ADVERTISE_ADDRESS

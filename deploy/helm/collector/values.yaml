@@ -41,7 +41,7 @@ alloy:
     portName: http
     # New: the appProtocol of the HTTP port in both Services. With clustering, it defaults to tcp for service meshes. "" omits it.
     appProtocol: null
-    # New: the Secret that holds the shared cluster key. If no name is set, the chart generates a random key and keeps it on upgrades.
+    # New: the Secret that holds the shared cluster key. If no name is set, the chart generates a random key, which upgrades and rollbacks keep.
     # Set a name if the chart is rendered without cluster access, as in Argo CD, because every render would generate a new key.
     # No Secret is needed if extraArgs contains --cluster.key-file, --cluster.enable-tls or --cluster.insecure.
     keySecret:
@@ -56,6 +56,11 @@ alloy:
   listenPort: 12345
   listenScheme: HTTP
   uiPathPrefix: /
+  # New: who can use the UI and API. With `local`, other pods reach only the health routes, /metrics, the scaling signal and
+  # prometheus.expose, and `kubectl port-forward` and `kubectl exec` reach everything. `open` lets in anyone who can reach the port.
+  access: null # open; local
+  # New: the name of a Secret whose key `password` admits the user `admin` to the UI and API. The chart adds an http block for it.
+  passwordSecret: ""
   # Has no effect. The collector sends no usage reports.
   enableReporting: true
 
@@ -231,7 +236,7 @@ serviceMonitor:
   relabelings: []
   tlsConfig: {}
 
-# Routes to one of the ports in alloy.extraPorts.
+# Routes to one of the ports in alloy.extraPorts. With the preset, a route to the UI needs alloy.passwordSecret or `alloy.access: open`.
 ingress:
   enabled: false
   # ingressClassName: nginx

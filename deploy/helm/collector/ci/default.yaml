@@ -9,6 +9,7 @@
 # has: - nodes/metrics
 # has: - /metrics/slis
 # has: - jobs
+# lacks: COLLECTOR_SERVER_HTTP_ACCESS
 # lacks: --cluster
 # lacks: replicas:
 # lacks: kind: StatefulSet

@@ -10,6 +10,10 @@
 # has: safe-to-evict-local-volumes: storage
 # has: ephemeral-storage: 1Gi
 # has: resource: limits.ephemeral-storage
+# has: name: COLLECTOR_SERVER_HTTP_ACCESS
+# has: name: COLLECTOR_CLUSTER_KEY_FILE
+# has: helm.sh/resource-policy: keep
+# lacks: helm.sh/hook
 # lacks: replicas:
 # lacks: preStop
 # warns: generate a new key each time

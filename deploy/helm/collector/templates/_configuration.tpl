@@ -1,6 +1,10 @@
 {{- /* The `data` of a ConfigMap with the configuration. */ -}}
 {{- define "collector.configMapData" -}}
   {{- $content := tpl .Values.alloy.configMap.content . | default (include "collector.defaultConfiguration" .) }}
+  {{- if .Values.alloy.passwordSecret }}
+    {{- $api := printf `"%s/api/` (trimSuffix "/" .Values.alloy.uiPathPrefix) }}
+    {{- $content = printf "%s\n\n%s" (trimSuffix "\n" $content) (.Files.Get "config/password.alloy" | replace `"/api/` $api) }}
+  {{- end }}
   {{- /* The 2 sets the indentation explicitly, because the first line may be indented further. */}}
   {{ include "collector.configMapKey" . }}: |2
 {{ regexReplaceAll "(?m)^(.)" (trimSuffix "\n" $content) "    ${1}" }}

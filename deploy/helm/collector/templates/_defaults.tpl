@@ -100,6 +100,7 @@ controller.topologySpreadConstraints:
         {{- include "collector.selector" $ | nindent 8 }}
   {{- end }}
 alloy.clustering.enabled: true
+alloy.access: local
 alloy.storagePath: /var/lib/collector
 alloy.initialDelaySeconds: 1
 alloy.periodSeconds: 5
@@ -126,6 +127,7 @@ controller.replicas: 1
 controller.minReadySeconds: 10
 controller.podDisruptionBudget.enabled: false
 alloy.clustering.enabled: false
+alloy.access: open
 alloy.storagePath: /tmp/alloy
 alloy.initialDelaySeconds: 10
 alloy.periodSeconds: 10
@@ -216,6 +218,7 @@ rbac.rules:
 {{- if and .Values.ingress.enabled (not $isServed) (not .Values.ingress.extraPaths) -}}
 {{- fail (printf "ingress.faroPort: the Service has no port %d; add it to alloy.extraPorts, or set faroPort to alloy.listenPort" $ingressPort) -}}
 {{- end -}}
+{{- include "collector.checkAccess" . -}}
 {{- $mayHaveTLS := or (not .Values.alloy.configMap.create) (contains "cert_" (toString .Values.alloy.configMap.content)) -}}
 {{- if and (eq (upper .Values.alloy.listenScheme) "HTTPS") (not $mayHaveTLS) (not (contains "--cluster.enable-tls" (join " " .Values.alloy.extraArgs))) -}}
 {{- fail "alloy.listenScheme: HTTPS requires --cluster.enable-tls in alloy.extraArgs or an http > tls block in the configuration; add one of them with its certificates, or use HTTP" -}}

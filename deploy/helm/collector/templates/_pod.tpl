@@ -135,6 +135,22 @@ spec:
       valueFrom:
         fieldRef:
           fieldPath: spec.nodeName
+    {{- if eq $alloy.access "local" }}
+    - name: COLLECTOR_SERVER_HTTP_ACCESS
+      value: local
+    {{- end }}
+    {{- with $alloy.passwordSecret }}
+    - name: UI_PASSWORD
+      valueFrom:
+        secretKeyRef:
+          name: {{ . | quote }}
+          key: password
+    {{- end }}
+    {{- if include "collector.keySecret" . }}
+    # Commands in the container, such as those of lifecycle hooks, authenticate with the key.
+    - name: COLLECTOR_CLUSTER_KEY_FILE
+      value: /etc/collector/cluster/key
+    {{- end }}
     {{- if $clustering.enabled }}
     {{- with .Values.controller.terminationGracePeriodSeconds }}
     - name: COLLECTOR_SHUTDOWN_GRACE_PERIOD

@@ -1,0 +1,3 @@
+# fails: alloy.access: unknown value "public"
+alloy:
+  access: public
