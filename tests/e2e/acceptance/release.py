@@ -51,6 +51,8 @@ class Release:
 
     def install_chart(self, flags: str, config: str | None = None) -> None:
         values = yaml.safe_load(self.documented(GUIDE, "# values.yaml"))
+        # The checks query the API of each pod from outside.
+        values["alloy"]["access"] = "open"
         if config:
             values["alloy"]["configMap"] = {"content": config}
         (self.directory / "values.yaml").write_text(yaml.safe_dump(values))

@@ -19,6 +19,9 @@ pub const VOLUME_VALUES: CodeBlock = CodeBlock(GUIDE, "volumeClaimTemplates:");
 pub const ADD_VOLUMES: CodeBlock = CodeBlock(GUIDE, "--cascade=orphan");
 pub const CREATE_KEY: CodeBlock = CodeBlock(GUIDE, "create secret generic collector-key");
 pub const KEY_VALUES: CodeBlock = CodeBlock(GUIDE, "keySecret:");
+pub const SET_KEYS: CodeBlock = CodeBlock(GUIDE, "set_keys()");
+pub const CREATE_PASSWORD: CodeBlock = CodeBlock(GUIDE, "create secret generic collector-ui");
+pub const PASSWORD_VALUES: CodeBlock = CodeBlock(GUIDE, "passwordSecret:");
 pub const FORCE_CONFLICTS: CodeBlock = CodeBlock(GUIDE, "--force-conflicts");
 pub const EXTERNAL_METRIC_VALUES: CodeBlock = CodeBlock(GUIDE, "type: External");
 pub const ADAPTER_RULE: CodeBlock = CodeBlock(GUIDE, "externalRules:");
@@ -55,7 +58,10 @@ mod tests {
     use super::*;
 
     /// A block that no scenario uses is dead code, which the build rejects.
-    const TESTED_BLOCKS: [CodeBlock; 19] = [
+    const TESTED_BLOCKS: [CodeBlock; 22] = [
+        SET_KEYS,
+        CREATE_PASSWORD,
+        PASSWORD_VALUES,
         VALUES,
         INSTALL,
         UPGRADE,

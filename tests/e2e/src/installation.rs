@@ -253,11 +253,7 @@ impl<'a> Installation<'a> {
         let pods = self.wait_for_rollout(Some(replicas))?;
         for pod in &pods {
             self.wait_for("the pods to form one cluster", |installation| {
-                let peers = installation.get(
-                    &installation.namespace,
-                    &format!("{}:12345", pod.name),
-                    "/api/v0/web/peers",
-                )?;
+                let peers = installation.get_from_collector(&pod.name, "/api/v0/web/peers")?;
                 let peers: Vec<Value> = serde_json::from_str(&peers)?;
                 let count = peers.iter().filter(|peer| peer["state"] == "participant").count();
                 ensure!(count == pods.len(), "{} sees {count} of {replicas} participants", pod.name);
@@ -270,6 +266,17 @@ impl<'a> Installation<'a> {
     /// Sends a GET request to `NAME:PORT` of a pod through the API server.
     pub fn get(&self, namespace: &str, pod: &str, path: &str) -> Result<String> {
         self.cluster.api.get(&format!("/api/v1/namespaces/{namespace}/pods/{pod}/proxy{path}"))
+    }
+
+    /// Sends a GET request to a collector through `kubectl port-forward`, which needs no credentials.
+    pub fn get_from_collector(&self, pod: &str, path: &str) -> Result<String> {
+        self.cluster.sh(&format!(
+            r#"exec 3< <(exec kubectl port-forward --namespace {} {pod} :12345)
+            trap "kill $!" EXIT
+            read -r -t 60 _ _ address _ <&3
+            curl --silent --show-error --fail --noproxy '*' --max-time 60 "http://$address{path}""#,
+            self.namespace
+        ))
     }
 
     /// Calls a control endpoint of the receiver. All of them are idempotent, so errors are retried.

@@ -1,5 +1,6 @@
 //! The mocks that run as pods, so that they are reachable in any cluster.
 
+mod client;
 mod metrics_api;
 mod receiver;
 mod reference;
@@ -26,10 +27,12 @@ pub enum Mock {
     ReferenceBackends { ports: Vec<u16> },
     /// Send split traces to a Service, and accept the sampled traces and span metrics on port 8080.
     Traces { service: String },
+    /// Print the status of a GET request for each path, and exit.
+    Client(client::Options),
 }
 
 impl Mock {
-    /// Runs until the process is killed.
+    /// Runs the mock. All but the client run until the process is killed.
     pub fn run(&self) -> Result<()> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         match self {
@@ -39,6 +42,7 @@ impl Mock {
             Self::ReferenceApplication(options) => runtime.block_on(reference::run_application(options)),
             Self::ReferenceBackends { ports } => runtime.block_on(reference::run_backends(ports)),
             Self::Traces { service } => runtime.block_on(traces::run(service.clone())),
+            Self::Client(options) => client::run(options),
         }
     }
 }

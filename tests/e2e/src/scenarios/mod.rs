@@ -1,7 +1,9 @@
 //! The list of scenarios. The runner verifies all samples and lines after each one.
 
+mod access;
 mod autoscaling;
 mod failures;
+mod key;
 mod lifecycle;
 mod logs;
 mod operator;
@@ -48,6 +50,7 @@ const LIFECYCLE: Setup = ("lifecycle", lifecycle::setup);
 const FAILURES: Setup = ("failures", failures::setup);
 const OPERATOR: Setup = ("operator", operator::setup);
 const CUSTOM: Setup = ("custom", procedures::setup_custom);
+const SECURITY: Setup = ("security", access::setup);
 const REFERENCE: Setup = ("reference", reference::setup);
 
 /// Lanes run in parallel, and the scenarios of a lane run in order.
@@ -124,6 +127,17 @@ pub const LANES: &[&[Scenario]] = &[
             ("alloy", procedures::setup_alloy),
             procedures::replace_statefulset,
             "Guide: replace an Alloy StatefulSet, and roll back",
+        ),
+    ],
+    &[
+        scenario("closed-port", SECURITY, access::closed, "Another pod reaches only the public routes"),
+        scenario("key-rotation", SECURITY, key::rotate, "Guide: rotate the generated key, and roll back"),
+        scenario("password", SECURITY, access::password, "Guide: set a password, then open the port"),
+        scenario(
+            "key-of-old-chart",
+            ("old-chart", access::setup),
+            key::adopt,
+            "Upgrades keep a key that an earlier revision contains",
         ),
     ],
     &[

@@ -80,8 +80,8 @@ pub fn guide(env: &mut Installation) -> Result<()> {
     env.wait_for("the collectors' own metrics", |env| Ok(env.records()?.load_series.len() == 2))?;
 
     // The pods' addresses decide which collector owns a target, so one collector may have none of a monitor.
-    let pod = format!("{}-0:12345", env.release);
-    let targets = env.get(&env.namespace, &pod, "/api/v1/targets?scope=cluster&brief=true")?;
+    let pod = format!("{}-0", env.release);
+    let targets = env.get_from_collector(&pod, "/api/v1/targets?scope=cluster&brief=true")?;
 
     ensure!(targets.contains("/authenticated"), "the trusted monitor has no targets: {targets}");
     ensure!(!targets.contains("/untrusted"), "a monitor in another namespace reads the token: {targets}");

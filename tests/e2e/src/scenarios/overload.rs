@@ -23,9 +23,7 @@ pub fn run<const LIMIT_MIB: usize>(env: &mut Installation) -> Result<()> {
     env.upgrade()?;
     let pod = env.wait_for_cluster(1)?.remove(0).name;
     let is_short = |env: &mut Installation| -> Result<bool> {
-        Ok(env
-            .get(&env.namespace, &format!("{pod}:12345"), "/api/v1/problems")?
-            .contains("not enough memory"))
+        Ok(env.get_from_collector(&pod, "/api/v1/problems")?.contains("not enough memory"))
     };
 
     set_series(env, SERIES_PER_MIB * LIMIT_MIB)?;

@@ -82,8 +82,7 @@ pub fn config(env: &mut Installation) -> Result<()> {
     env.upgrade()?;
     for pod in &before {
         env.wait_for("the pod to load the new configuration", |env| {
-            let components =
-                env.get(&env.namespace, &format!("{}:12345", pod.name), "/api/v0/web/components")?;
+            let components = env.get_from_collector(&pod.name, "/api/v0/web/components")?;
             Ok(components.contains("prometheus.scrape.second"))
         })?;
     }
@@ -144,7 +143,7 @@ pub fn volumes(env: &mut Installation) -> Result<()> {
     Ok(())
 }
 
-fn expect_error(result: Result<String>, text: &str) -> Result<()> {
+pub fn expect_error(result: Result<String>, text: &str) -> Result<()> {
     let error = result.err().with_context(|| format!("expected an error with {text:?}"))?;
     ensure!(error.root_cause().to_string().contains(text), "expected an error with {text:?}: {error:#}");
     Ok(())
