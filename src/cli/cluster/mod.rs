@@ -11,6 +11,7 @@ mod history;
 mod nodes;
 mod printout;
 mod reason;
+mod rotation;
 mod simulate;
 mod status;
 pub(super) mod table;

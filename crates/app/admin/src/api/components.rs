@@ -99,7 +99,8 @@ pub async fn log(State(api): State<Api>, Path(id): Path<String>) -> Response {
 ///
 /// In addition to Alloy's fields, each node has its number of discovered target keys and whether they differ
 /// from this node's, its version, zone, load (samples per minute), clock skew, and a short configuration hash
-/// with whether it differs from the majority. This node's entry lists the nodes lost within the last hour.
+/// with whether it differs from the majority, and the IDs of its cluster keys. This node's entry lists the
+/// nodes lost within the last hour.
 pub async fn peers(State(api): State<Api>) -> Json<Value> {
     let Some(cluster) = &api.cluster else {
         return Json(
@@ -120,6 +121,7 @@ pub async fn peers(State(api): State<Api>) -> Json<Value> {
             "zone": peer.zone,
             "load": peer.load,
             "clustered": true,
+            "keyIds": peer.key_ids.iter().flat_map(|ids| ids.iter()).map(|id| id.to_string()).collect::<Vec<_>>(),
             "clockSkewSeconds": peer.clock_ahead_ms.map(|ahead_ms| ahead_ms as f64 / 1000.0),
             "configHash": peer.config_hash.chars().take(SHORT_HASH_LEN).collect::<String>(),
             "configDiffers": !peer.config_hash.is_empty() && peer.config_hash != majority_hash,
