@@ -140,9 +140,13 @@ pub use go_compat::duration::format as format_duration;
 pub use interpolation::interpolated;
 pub use lexer::{is_identifier, string_value};
 pub use literal::quoted;
+pub use mask::known::{
+    KnownSecrets, RegisteredSecrets, is_known_parameter, is_known_secret, is_token, known_url_secrets,
+    mask_known_secrets,
+};
 pub use mask::{
     is_secret_name, is_secret_parameter, is_secret_replacement, mask_passwords, masked, may_hold_secret,
-    redact_urls, redacted, with_fixed_masks,
+    redact_credentials, redact_urls, redacted, with_fixed_masks,
 };
 pub use parser::parse;
 pub use position::{Position, Span};

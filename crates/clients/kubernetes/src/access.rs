@@ -108,7 +108,7 @@ impl Access {
         let authority =
             if tls.ca_file.is_empty() { tls.ca_pem.into_bytes() } else { std::fs::read(tls.ca_file).ok()? };
 
-        Some(ServerIdentity { url: syntax::redact_urls(url.as_str()).into_owned(), authority })
+        Some(ServerIdentity { url: syntax::redact_credentials(url.as_str()).into_owned(), authority })
     }
 
     /// Resolves the server's address and credentials, without contacting it.

@@ -68,7 +68,7 @@ pub use lookup::lookup_host;
 pub use socket_memory::reserve_large_read;
 pub use tls::mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
 pub use tls::policy::TlsPolicy;
-pub use url::{HttpUrl, OptionalUrl, ProxyUrl};
+pub use url::{HttpUrl, OptionalUrl, ProxyUrl, redacted_path};
 
 #[doc(hidden)]
 pub use client::fuzz_response_head;

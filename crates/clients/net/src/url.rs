@@ -36,6 +36,14 @@ impl SourceUrl {
         }
         Ok(Self { text: text.to_owned(), parsed })
     }
+
+    /// Returns the original text, unless `redact` finds a secret.
+    fn redacted_with(&self, redact: fn(&str) -> Cow<'_, str>) -> Cow<'_, str> {
+        match redact(self.parsed.as_str()) {
+            Cow::Borrowed(_) => self.text.as_str().into(),
+            redacted @ Cow::Owned(_) => redacted,
+        }
+    }
 }
 
 /// Redacts the URL with [`syntax::redact_urls`].
@@ -46,10 +54,7 @@ impl SourceUrl {
 impl fmt::Display for SourceUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !f.alternate() {
-            return match syntax::redact_urls(self.parsed.as_str()) {
-                Cow::Borrowed(_) => f.write_str(&self.text),
-                Cow::Owned(redacted) => f.write_str(&redacted),
-            };
+            return f.write_str(&self.redacted_with(syntax::redact_urls));
         }
         if self.parsed.password().is_none() {
             return f.write_str(&self.text);
@@ -79,6 +84,13 @@ impl HttpUrl {
     #[must_use]
     pub fn as_written(&self) -> &str {
         &self.0.text
+    }
+
+    /// Returns the URL without its credentials, for comparisons between nodes. It is not for output, because
+    /// its path and query can contain secrets.
+    #[must_use]
+    pub fn identity(&self) -> Cow<'_, str> {
+        self.0.redacted_with(syntax::redact_credentials)
     }
 
     /// The parsed URL.
@@ -182,6 +194,12 @@ impl fmt::Debug for ProxyUrl {
 }
 
 syntax::impl_text_value!(ProxyUrl);
+
+/// Returns the path of a URL for output. Its secrets can be recognized only together with the host.
+pub fn redacted_path(url: &impl fmt::Display) -> String {
+    let url = Url::parse(&syntax::redact_urls(&url.to_string()));
+    url.map(|url| url.path().to_owned()).unwrap_or_default()
+}
 
 /// Percent-decodes the userinfo of a URL.
 pub(crate) fn decode_userinfo(text: &str) -> String {

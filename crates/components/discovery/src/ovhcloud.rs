@@ -155,8 +155,9 @@ impl OvhCloud {
         let request =
             request.body(Default::default()).map_err(|error| ApiError::Invalid(error.to_string()))?;
         let response = self.api.client.fetch(request, request_timeout(self.interval())).await?;
-        serde_json::from_slice(&response.body)
-            .map_err(|error| ApiError::Invalid(format!("{}: invalid JSON: {error}", url.path())))
+        serde_json::from_slice(&response.body).map_err(|error| {
+            ApiError::Invalid(format!("{}: invalid JSON: {error}", net::redacted_path(&url)))
+        })
     }
 
     /// Builds the target for a server. Returns `None` if the server has no address yet.

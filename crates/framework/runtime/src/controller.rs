@@ -423,7 +423,8 @@ impl Controller {
     #[must_use]
     pub fn sources(&self) -> Sources {
         let graph = self.graph();
-        let secrets = |name: &str| graph.secrets.get(name).map_or(&[][..], Vec::as_slice);
+        let secrets = crate::info::source_secrets(&graph);
+        let secrets = |name: &str| secrets.get(name).map_or(&[][..], Vec::as_slice);
         let redact =
             |name: &str, text: &str| syntax::with_fixed_masks(text, &syntax::redacted(text, secrets(name)));
 

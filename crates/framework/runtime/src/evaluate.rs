@@ -21,6 +21,7 @@ use crate::live::InstanceState;
 use crate::metrics::Metrics;
 use crate::plan::{FindingCollector, Kind, ModuleValue, are_same_values, is_same_value, wrap_argument};
 use crate::restart::Restarts;
+use crate::secret_flow;
 use crate::setting::LoggingConfig;
 use crate::source_map::SourceMap;
 
@@ -127,6 +128,12 @@ pub(crate) struct EvaluationFailure {
 }
 
 impl EvaluationFailure {
+    /// Masks the registered secrets, which components can quote in their errors.
+    fn redacted(self) -> Self {
+        let reason = syntax::mask_known_secrets(&self.reason).into_owned();
+        Self { reason, findings: self.findings.redacted(&syntax::Sources::new()) }
+    }
+
     /// Cites the user's own lines if the configuration was converted.
     fn relocated(self, map: &SourceMap) -> Self {
         let generated = self.findings.to_string();
@@ -259,7 +266,7 @@ impl Evaluator {
             Err(failure_at_block(node, format!("panicked: {}", panic_message(&*payload)).into()))
         });
         let evaluated = outcome.unwrap_or_else(|failure| {
-            let failure = failure.relocated(&node.module.source_map);
+            let failure = failure.relocated(&node.module.source_map).redacted();
             span.record("error", &*failure.reason);
             node.live.evaluation_failed(failure.findings.error_kind().error(&failure.reason));
             EvaluationOutcome::Failed(failure)
@@ -312,7 +319,13 @@ impl Evaluator {
         warnings: &Warnings,
     ) -> Result<EvaluationOutcome, EvaluationFailure> {
         let inputs_before = node.live.replace_inputs(None);
-        let exports = match graph.exports_for(node) {
+        let exports = graph.exports_for(node);
+        match &exports {
+            Ok(exports) => secret_flow::mask(graph, node, exports),
+            Err(_) => secret_flow::mask(graph, node, &graph.available_exports_for(node)),
+        }
+
+        let exports = match exports {
             Ok(exports) => exports,
             Err(MissingExports::NotBuilt(missing)) => return Err(missing_dependency_failure(node, &missing)),
             Err(MissingExports::Pending(dependency_id)) => {

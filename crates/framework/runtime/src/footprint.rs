@@ -148,6 +148,6 @@ impl Collector<'_> {
 }
 
 /// Whether one dotted name is the other, or a field of it.
-fn overlap(left: &str, right: &str) -> bool {
+pub(crate) fn overlap(left: &str, right: &str) -> bool {
     left.split('.').zip(right.split('.')).all(|(left, right)| left == right)
 }

@@ -193,6 +193,13 @@ impl Graph {
         self.index.get(id).copied()
     }
 
+    /// Like [`Self::exports_for`], but omits the dependencies that have no exports.
+    pub fn available_exports_for<'a>(&self, node: &'a Node) -> Vec<(&'a str, Value)> {
+        let exports =
+            |dependency: &'a Dependency| Some((&*dependency.name, self.get(&dependency.id)?.live.exports()?));
+        node.dependencies.iter().filter_map(exports).collect()
+    }
+
     /// Returns the exports of a node's dependencies, under the names that the node uses for them.
     ///
     /// # Errors

@@ -56,6 +56,7 @@ mod plan;
 mod readiness;
 mod removed_items;
 mod restart;
+mod secret_flow;
 mod setting;
 mod source;
 mod source_map;

@@ -17,6 +17,7 @@ use tokio::task::{AbortHandle, JoinError};
 
 use crate::plan::Kind;
 use crate::restart::{RestartState, Restarts};
+use crate::secret_flow::SecretState;
 
 /// How long after an update a component is expected to publish new exports.
 const EXPORT_WAIT: Duration = Duration::from_secs(60);
@@ -26,7 +27,7 @@ type RunLoop = BoxFuture<'static, Result<(), RunError>>;
 
 /// The live state of a node.
 #[derive(Default)]
-pub(crate) struct LiveState(Mutex<State>, FootprintCell);
+pub(crate) struct LiveState(Mutex<State>, FootprintCell, SecretState);
 
 struct State {
     /// The arguments of the last successful evaluation.
@@ -153,6 +154,11 @@ impl LiveState {
     /// Returns the footprint as of the last successful evaluation.
     pub fn footprint(&self) -> &FootprintCell {
         &self.1
+    }
+
+    /// Returns the secrets that the node uses and passes on.
+    pub fn secrets(&self) -> &SecretState {
+        &self.2
     }
 
     pub fn last(&self) -> LastEvaluation {

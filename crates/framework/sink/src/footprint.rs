@@ -25,7 +25,7 @@ const IGNORED_HEADERS: [&str; 12] = [
 
 /// Adds the address of a receiver.
 pub(crate) fn declare_url(url: &HttpUrl, footprint: &mut Footprint) {
-    footprint.add_address(&syntax::redact_urls(url.parsed().as_str()));
+    footprint.add_address(&syntax::redact_credentials(url.parsed().as_str()));
 }
 
 /// Adds the settings of a client that can select a tenant. Hosted receivers derive it from the user.

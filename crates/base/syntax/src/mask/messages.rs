@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+use super::known::mask_known_secrets;
 use super::{PLACEHOLDER, find_line_secrets, secret_ranges};
 use crate::diagnostics::{Diagnostic, Diagnostics, Sources};
 
@@ -15,10 +16,17 @@ const MIN_UNQUOTED_BYTES: usize = 4;
 const MAX_SCANNED_BYTES: usize = 16 * 1024;
 
 impl Diagnostics {
-    /// Masks the secrets of `sources` that the messages and help quote. Fixes keep their text.
+    /// Masks the secrets of `sources` and the [registered secrets](crate::KnownSecrets) that the messages and
+    /// help quote. Fixes keep their text.
     #[must_use]
     pub fn redacted(self, sources: &Sources) -> Self {
         let mut diagnostics: Vec<Diagnostic> = self.into_iter().collect();
+
+        for Diagnostic { message, help, .. } in &mut diagnostics {
+            for text in std::iter::once(message).chain(help) {
+                *text = mask_known_secrets(text).into_owned();
+            }
+        }
 
         for (name, source) in sources.iter() {
             let mut in_file = diagnostics.iter_mut().filter(|found| &*found.file == name).peekable();

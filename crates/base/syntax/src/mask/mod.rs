@@ -1,6 +1,7 @@
 //! Masks secrets in configuration text that messages quote, because messages end up in logs that many people
 //! can read.
 
+pub(crate) mod known;
 mod messages;
 
 pub(crate) use messages::redact_diagnostic;
@@ -213,11 +214,13 @@ pub fn masked(line: &str) -> String {
     mask_secrets(line, |_| 1)
 }
 
-/// Masks the passwords in a string that may contain one or more addresses.
+/// Masks the passwords and the [registered secrets](crate::KnownSecrets) in a string that may contain one or
+/// more addresses.
 #[must_use]
 pub fn mask_passwords(text: &str) -> Cow<'_, str> {
+    let text = known::mask_known_secrets(text);
     if !text.contains(['@', '=']) {
-        return text.into();
+        return text;
     }
     let line = format!("\"{}\"", text.replace('"', "'"));
     let secrets = [
@@ -229,12 +232,12 @@ pub fn mask_passwords(text: &str) -> Cow<'_, str> {
     .concat();
     let ranges: Vec<Range<usize>> =
         secrets.into_iter().map(|secret| secret.start - 1..secret.end - 1).collect();
-    mask_ranges(text, &ranges, |_| 1).into()
+    mask_ranges(&text, &ranges, |_| 1).into()
 }
 
-/// Redacts the credentials and the secret query parameters of every URL in `text`, which can be a single URL
-/// or a whole message. Each secret becomes `xxxxx`. Use this for any URL in a log line, an error, a metric
-/// label or an API response.
+/// Redacts the credentials and the secret query parameters of every URL in `text`, and the
+/// [registered secrets](crate::KnownSecrets). The text can be a single URL or a whole message. Each secret
+/// becomes `xxxxx`. Use this for any URL in a log line, an error, a metric label or an API response.
 ///
 /// ```
 /// let redacted = syntax::redact_urls("http://me:pw@host/?token=t&db=a");
@@ -242,10 +245,23 @@ pub fn mask_passwords(text: &str) -> Cow<'_, str> {
 /// ```
 #[must_use]
 pub fn redact_urls(text: &str) -> Cow<'_, str> {
+    match known::mask_known_secrets(text) {
+        Cow::Borrowed(text) => redact_credentials(text),
+        Cow::Owned(masked) => redact_credentials(&masked).into_owned().into(),
+    }
+}
+
+/// Like [`redact_urls`], but ignores the registered secrets, so that the result depends only on `text`. Use
+/// this to identify a server, and never for output.
+#[must_use]
+pub fn redact_credentials(text: &str) -> Cow<'_, str> {
     if !text.contains("://") {
         return text.into();
     }
-    let mut secrets = [find_url_passwords(text), find_query_secrets(text)].concat();
+    replace_with_placeholders(text, [find_url_passwords(text), find_query_secrets(text)].concat())
+}
+
+fn replace_with_placeholders(text: &str, mut secrets: Vec<Range<usize>>) -> Cow<'_, str> {
     secrets.retain(|secret| !secret.is_empty());
     if secrets.is_empty() {
         return text.into();

@@ -8,7 +8,7 @@ use serde_json::Value;
 use url::Url;
 
 use crate::client::headers::sensitive;
-use crate::{BufferedResponse, Client, FetchError, HttpUrl};
+use crate::{BufferedResponse, Client, FetchError, HttpUrl, redacted_path};
 
 /// The maximum number of pages per list, far more than any service returns.
 const MAX_PAGES: usize = 10_000;
@@ -84,12 +84,12 @@ impl Api {
                     let host = next.host_str().unwrap_or_default();
                     return Err(ApiError::Invalid(format!(
                         "{}: the next page is on a different host, {host}",
-                        url.path()
+                        redacted_path(&url)
                     )));
                 }
             }
         }
-        Err(ApiError::Invalid(format!("{}: the list has more than {MAX_PAGES} pages", url.path())))
+        Err(ApiError::Invalid(format!("{}: the list has more than {MAX_PAGES} pages", redacted_path(&url))))
     }
 
     /// Fetches an absolute URL and returns the response with its parsed JSON.
@@ -102,7 +102,7 @@ impl Api {
         timeout: Duration,
     ) -> BoxFuture<'_, Result<(BufferedResponse, Value), ApiError>> {
         Box::pin(async move {
-            let path = url.path().to_owned();
+            let path = redacted_path(&url);
             let mut request = Request::new(Default::default());
             *request.uri_mut() = url;
             for (name, value) in &self.headers {
@@ -121,7 +121,7 @@ impl Api {
 }
 
 fn uri(url: &Url) -> Result<Uri, ApiError> {
-    url.as_str().parse().map_err(|_| ApiError::Invalid(format!("invalid URL path {}", url.path())))
+    url.as_str().parse().map_err(|_| ApiError::Invalid(format!("invalid URL path {}", redacted_path(url))))
 }
 
 /// Returns the URL with a query parameter added or replaced.

@@ -23,9 +23,10 @@ struct Pattern {
 }
 
 impl RequestSecrets {
-    /// Collects the secret query parameters and headers. Returns `None` if the request has none.
+    /// Collects the secret parts of the URL and headers. Returns `None` if the request has none.
     pub(crate) fn of(request: &Parts) -> Option<Self> {
-        let patterns: Vec<Pattern> = in_query(&request.uri).chain(in_headers(&request.headers)).collect();
+        let in_url = registered_in_url(&request.uri).chain(in_query(&request.uri));
+        let patterns: Vec<Pattern> = in_url.chain(in_headers(&request.headers)).collect();
 
         (!patterns.is_empty()).then_some(Self(patterns))
     }
@@ -50,6 +51,22 @@ pub fn mask_request_secrets(extensions: &Extensions, body: &mut [u8]) {
     if let Some(secrets) = extensions.get::<RequestSecrets>() {
         secrets.mask(body);
     }
+}
+
+/// Returns each registered secret of the path and query as it was sent, and decoded.
+fn registered_in_url(uri: &Uri) -> impl Iterator<Item = Pattern> {
+    let authority = uri.authority().map_or("", |authority| authority.as_str());
+    let target = uri.path_and_query().map_or("", |target| target.as_str());
+
+    // Last to first, because the prefix of a segment contains the segments before it.
+    syntax::known_url_secrets(authority, target).into_iter().rev().flat_map(move |range| {
+        let before = target[..range.start].rsplit(['?', '&']).next().unwrap_or_default();
+        let secret = &target[range];
+        let prefix = if syntax::is_token(secret) { "" } else { before };
+
+        [secret.to_owned(), crate::url::decode_userinfo(secret)]
+            .map(|text| Pattern { prefix: prefix.to_owned(), secret: Secret::new(text) })
+    })
 }
 
 /// Returns each secret parameter as it was sent, decoded, and encoded again.
@@ -82,6 +99,20 @@ mod tests {
     use http::Request;
 
     use super::*;
+
+    #[test]
+    fn registered_secrets_of_the_url_are_masked() {
+        let url = "http://echo/api/t0kent0ken/push?code=ab&db=ab";
+        let mut known = syntax::KnownSecrets::default();
+        known.add_url(url, &["api/t0kent0ken", "code=ab"]);
+        let _registered = known.register();
+        let (request, ()) = http::Request::get(url).body(()).unwrap().into_parts();
+
+        let mut body = b"api: no /api/t0kent0ken/push?code=ab&db=ab for t0kent0ken".to_vec();
+        RequestSecrets::of(&request).unwrap().mask(&mut body);
+
+        assert_eq!(body, b"api: no /xxx/xxxxxxxxxx/push?code=xx&db=ab for xxxxxxxxxx");
+    }
 
     #[test]
     fn secrets_are_masked_in_any_quoted_form() {

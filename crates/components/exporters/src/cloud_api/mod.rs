@@ -118,7 +118,7 @@ impl CloudApi {
         deadline: Instant,
     ) -> Result<Value, ClassifiedError> {
         let mut backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(5), Jitter::Equal);
-        let path = url.path();
+        let path = net::redacted_path(&url);
         let mut retries = 0;
 
         loop {

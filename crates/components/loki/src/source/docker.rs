@@ -116,7 +116,7 @@ impl Remote for Docker {
     }
 
     fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
-        footprint.add_address(&syntax::redact_urls(&arguments.host));
+        footprint.add_address(&syntax::redact_credentials(&arguments.host));
     }
 
     fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {

@@ -213,7 +213,8 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
         let is_grpc = target.wire_format == WireFormat::Grpc;
         let metrics = setup.metrics().with_labels(labels);
-        let path = (!is_grpc).then(|| target.url.parsed().path());
+        let path = net::redacted_path(target.url.parsed());
+        let path = (!is_grpc).then_some(path.as_str());
         let metrics = MetricSets::new(metrics, &qualified_id(E::NAME, setup), target.url.parsed(), path);
         let counters =
             sink::queue_counters(&metrics.endpoint, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;

@@ -74,7 +74,7 @@ impl Poll for Nginx {
     }
 
     fn declare_footprint(arguments: &Arguments, footprint: &mut Footprint) {
-        footprint.add_address(&arguments.endpoint.to_string());
+        footprint.add_address(&arguments.endpoint.identity());
     }
 
     fn output(arguments: &Arguments) -> &Output {

@@ -26,7 +26,7 @@ impl Destination {
         let parts = Labels::from_iter([
             ("name", name),
             ("tenant", &String::from_utf8_lossy(tenant.as_ref().map_or(&[], HeaderValue::as_bytes))),
-            ("url", &endpoint.url.to_string()),
+            ("url", &endpoint.url.identity()),
             ("user", user),
         ]);
         Self { key: EndpointKey::new(scope(name, tenant.as_ref())), hash: parts.stable_hash() }

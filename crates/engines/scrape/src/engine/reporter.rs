@@ -58,5 +58,5 @@ fn is_preferred(other: &Target, target: &Target) -> bool {
     // Another address may be a terminating pod, whose failures must not hide its replacement.
     let has_same_address = other.address() == target.address();
 
-    has_same_address && (has_main_path(other) || other.url < target.url)
+    has_same_address && (has_main_path(other) || other.request_url() < target.request_url())
 }

@@ -49,10 +49,10 @@ pub fn redacted_url(
     path: &str,
     params: &BTreeMap<&str, Vec<&str>>,
 ) -> Option<String> {
-    let has_secret_parameter = params
-        .iter()
-        .any(|(name, values)| is_secret_parameter(name) || values.iter().copied().any(may_have_secret));
-    if !has_secret_parameter && !may_have_secret(address) && !may_have_secret(path) {
+    let has_secret_parameter = params.iter().any(|(name, values)| {
+        is_secret_parameter(name) || values.iter().any(|value| redact_parameter(name, value) != *value)
+    });
+    if !has_secret_parameter && redact_value(address) == address && redact_value(path) == path {
         return None;
     }
 
@@ -70,14 +70,15 @@ fn may_have_secret(value: &str) -> bool {
     value.contains(['@', '?']) && !value.contains("@sha256:")
 }
 
-/// Redacts the password and the secret query parameters of an address.
+/// Redacts the password and the secret query parameters of an address, and the registered secrets.
 #[must_use]
 pub fn redact_value(value: &str) -> Cow<'_, str> {
-    if may_have_secret(value) { syntax::mask_passwords(value) } else { value.into() }
+    if may_have_secret(value) { syntax::mask_passwords(value) } else { syntax::mask_known_secrets(value) }
 }
 
 fn redact_parameter<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
-    if is_secret_parameter(name) { "x".repeat(value.chars().count()).into() } else { redact_value(value) }
+    let is_secret = is_secret_parameter(name) || syntax::is_known_parameter(name, value);
+    if is_secret { "x".repeat(value.chars().count()).into() } else { redact_value(value) }
 }
 
 /// Redacts the secrets in a label value.

@@ -11,7 +11,8 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use syntax::{Diagnostic, Diagnostics, Statement, Value};
 
-use self::redaction::redact_body;
+pub(crate) use self::redaction::source_secrets;
+use self::redaction::{Section, redact_body};
 use crate::definition::Definition;
 use crate::graph::{Graph, Node};
 use crate::module::Module;
@@ -147,12 +148,12 @@ impl ComponentDetail {
             arguments: node
                 .live
                 .arguments()
-                .map(|arguments| redact_body(node, arguments.to_body()))
+                .map(|arguments| redact_body(graph, node, Section::Arguments, arguments.to_body()))
                 .unwrap_or_default(),
             exports: exports(graph, node)
-                .map(|exports| redact_body(node, statements(exports)))
+                .map(|exports| redact_body(graph, node, Section::Exports, statements(exports)))
                 .unwrap_or_default(),
-            debug_info: redact_body(node, debug_info),
+            debug_info: redact_body(graph, node, Section::DebugInfo, debug_info),
             original: original(graph, node),
             definition: Definition::for_node(graph, node),
             notices: node.kind.check_effects(&node.block),

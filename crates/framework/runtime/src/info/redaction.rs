@@ -6,21 +6,63 @@ use std::sync::Arc;
 
 use syntax::{Array, LazyItems, Object, OptionalSecret, Secret, Statement, Value};
 
-use crate::graph::Node;
+use crate::graph::{Graph, Node};
+use crate::plan::{Kind, Secrets, literal_ranges};
 
-/// Redacts passwords, and the plain-text arguments and exports of a custom component that are used as
-/// secrets.
-pub(super) fn redact_body(node: &Node, mut body: Vec<Statement>) -> Vec<Statement> {
-    body.iter_mut().for_each(redact_statement);
-    let Some(secrets) = &node.secrets else { return body };
+/// A part of a component's details.
+#[derive(Clone, Copy)]
+pub(super) enum Section {
+    Arguments,
+    Exports,
+    DebugInfo,
+}
+
+/// Redacts passwords, and the plain-text arguments and exports that are used as secrets.
+pub(super) fn redact_body(
+    graph: &Graph,
+    node: &Node,
+    section: Section,
+    mut body: Vec<Statement>,
+) -> Vec<Statement> {
     for statement in &mut body {
-        if let Statement::Attribute { name, value } = statement
-            && secrets.contains(&**name)
-        {
-            *value = Value::Secret(Secret::default());
+        match statement {
+            Statement::Attribute { name, value } if is_used_as_secret(graph, node, section, name) => {
+                *value = Value::Secret(Secret::default());
+            }
+            _ => redact_statement(statement),
         }
     }
     body
+}
+
+fn is_used_as_secret(graph: &Graph, node: &Node, section: Section, name: &str) -> bool {
+    let is_inner_hidden = |block: &str| {
+        let inner = graph.get(&format!("{}/{block}.{name}", node.id));
+        inner.is_some_and(|inner| inner.live.secrets().is_hidden(None))
+    };
+
+    let is_hidden = match (node.kind, section) {
+        (Kind::Custom, Section::Arguments) => is_inner_hidden("argument"),
+        (Kind::Custom, Section::Exports) => is_inner_hidden("export"),
+        (Kind::Foreach, Section::Arguments) => name == "collection" && node.live.secrets().is_hidden(None),
+        (_, Section::Exports) => node.live.secrets().is_hidden(Some(name)),
+        _ => false,
+    };
+    is_hidden || node.secrets.as_ref().is_some_and(|secrets| secrets.contains(name))
+}
+
+/// Returns the positions of the secrets in the source texts, including the literals that modules export to
+/// secret arguments.
+pub(crate) fn source_secrets(graph: &Graph) -> Secrets {
+    let mut secrets = graph.secrets.clone();
+    let exports = graph.nodes().iter().filter(|node| matches!(node.kind, Kind::Export));
+
+    for export in exports.filter(|export| export.live.secrets().is_hidden(None)) {
+        for attribute in export.block.body.attributes() {
+            literal_ranges(&attribute.value, secrets.entry(attribute.value.file.clone()).or_default());
+        }
+    }
+    secrets
 }
 
 /// Redacts secrets in plain-text values, such as passwords in URLs.
@@ -94,6 +136,10 @@ fn redact_named(name: &str, value: &Value) -> Option<Value> {
 /// Returns the redacted value, or `None` if it needs no redaction.
 fn redact(value: &Value) -> Option<Value> {
     match value {
+        Value::String(text) if syntax::is_known_secret(text) => Some(Value::Secret(Secret::default())),
+        Value::OptionalSecret(text) if syntax::is_known_secret(text.expose()) => {
+            Some(Value::Secret(Secret::default()))
+        }
         Value::String(text) => {
             let masked = syntax::mask_passwords(text);
             (*masked != **text).then(|| Value::String(masked.into()))

@@ -19,6 +19,7 @@ mod unchanged;
 mod unknown_component;
 mod unresolved;
 mod values;
+mod variable_secrets;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -36,9 +37,10 @@ pub(crate) use self::findings::FindingCollector;
 pub(crate) use self::imports::{ContentChoice, PlanContext, ReplaceableImport, ResolvedImports};
 pub use self::isolation::{Isolation, validate_isolated};
 pub(crate) use self::links::wrap_argument;
-pub(crate) use self::secrets::{is_env_function, is_secret_attribute};
+pub(crate) use self::secrets::{is_env_function, is_secret_attribute, literal_ranges};
 pub(crate) use self::unchanged::{are_same_values, is_same_value};
 use self::values::{StaticValues, Variables};
+use self::variable_secrets::VariableSecrets;
 use crate::catalog::Catalog;
 use crate::error::Findings;
 use crate::foreach::{self, Foreach};
@@ -145,6 +147,11 @@ impl Kind {
     /// Whether the block appears in component lists. Blocks that only pass a value along do not.
     pub const fn is_listed(self) -> bool {
         matches!(self, Self::Component(_) | Self::Custom | Self::Import(_) | Self::Foreach)
+    }
+
+    /// Whether the block passes a value on to other blocks.
+    pub const fn is_relay(self) -> bool {
+        matches!(self, Self::Argument | Self::Export | Self::Foreach)
     }
 
     /// Whether a node of this kind can inherit the live state of a node of the `other` kind.
@@ -347,6 +354,7 @@ struct Draft {
     secrets: Secrets,
     resolved_imports: ResolvedImports,
     declares: Vec<DefinedComponent>,
+    variable_secrets: VariableSecrets,
 }
 
 impl Draft {
@@ -366,7 +374,8 @@ impl Draft {
         let mut diagnostics = Diagnostics::new();
         let order = cycles::order(&nodes, &mut diagnostics);
         collector.add(&root, diagnostics);
-        Self { root, nodes, order, collector, sources, secrets, resolved_imports, declares }
+        let variable_secrets = VariableSecrets::default();
+        Self { root, nodes, order, collector, sources, secrets, resolved_imports, declares, variable_secrets }
     }
 
     /// Reports errors in unused custom components as warnings, since they do not prevent loading.
@@ -376,7 +385,7 @@ impl Draft {
         expansion.expand_unused(&self.root);
         let mut unused = Self::ordered(self.root.clone(), expansion);
         unused.check_values(rules.stability, &Warnings::new(), context);
-        let diagnostics = unused.collector.finish().into_iter();
+        let diagnostics = unused.collector.finish().redacted(&Sources::new()).into_iter();
         self.collector.add(
             &self.root,
             diagnostics.map(|diagnostic| Diagnostic {
@@ -412,8 +421,9 @@ impl Draft {
             if scope.budget().is_some_and(|budget| budget.exhaustion().is_some()) {
                 break;
             }
-            if let Some(isolation) = context.isolation {
-                scope = isolation.restrict(scope, node.kind, &node.block, &mut patterns);
+            match context.isolation {
+                Some(isolation) => scope = isolation.restrict(scope, node.kind, &node.block, &mut patterns),
+                None => self.variable_secrets.add(node, &scope, context.graph.as_deref()),
             }
 
             let scope = scope.with_warnings(warnings);

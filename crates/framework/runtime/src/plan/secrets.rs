@@ -181,7 +181,7 @@ fn concat_literals(expr: &Expr, text: &mut String) {
 
 /// Collects the ranges of the string literals in an expression, excluding their quotes. Names of environment
 /// variables are skipped.
-pub(super) fn literal_ranges(expr: &Expr, ranges: &mut Vec<Range<usize>>) {
+pub(crate) fn literal_ranges(expr: &Expr, ranges: &mut Vec<Range<usize>>) {
     match &expr.kind {
         ExprKind::Literal(_) => {
             let quoted = expr.span.range();

@@ -13,6 +13,7 @@ mod propagation;
 mod rejected_updates;
 mod reloading;
 mod remote_content;
+mod secrets;
 mod stopping;
 mod structure;
 mod supervision;

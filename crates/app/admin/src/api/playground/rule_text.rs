@@ -154,7 +154,9 @@ impl From<Diagnostic> for Finding {
 
 /// Returns a running rule with its secrets masked, as on the component's page.
 pub(super) fn masked(config: &Config) -> Config {
-    let replacement = match syntax::is_secret_replacement(&config.target_label, &config.replacement) {
+    let is_secret = syntax::is_secret_replacement(&config.target_label, &config.replacement)
+        || syntax::is_known_secret(&config.replacement);
+    let replacement = match is_secret {
         true => HIDDEN.to_owned(),
         false => mask_passwords(&config.replacement).into_owned(),
     };

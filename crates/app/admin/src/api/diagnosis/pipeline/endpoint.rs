@@ -122,7 +122,7 @@ impl PipelineBuilder<'_> {
 
         let tenant = endpoint.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("x-scope-orgid"));
         let tenant = tenant.map_or("", |(_, value)| value.expose());
-        let destination = xxh3_64(format!("{url} {tenant}").as_bytes());
+        let destination = xxh3_64(format!("{} {tenant}", endpoint.url.identity()).as_bytes());
         self.add_operation(
             Action::Send(Endpoint { destination, delivery, collision, native_histogram }),
             passage,
@@ -146,7 +146,7 @@ impl PipelineBuilder<'_> {
         let position = self.statuses.iter().position(|status| {
             let is_named = arguments.endpoint.iter().any(|other| other.name == status.name);
             let has_url =
-                endpoint.name.is_empty() && !is_named && base(&status.url) == base(endpoint.url.as_written());
+                endpoint.name.is_empty() && !is_named && base(&status.url) == base(&endpoint.url.to_string());
             status.component == writer.id && (status.name == endpoint.name || has_url)
         })?;
         Some(self.statuses.remove(position))
