@@ -103,7 +103,7 @@ impl JobInspector {
         let response =
             timeout_at(deadline, transport.send(request)).await.map_err(|_| timed_out(false))??;
 
-        let status = response.status();
+        let (status, extensions) = (response.status(), response.extensions().clone());
         let mut body = Vec::new();
         let reading = net::stream_body(response, usize::MAX, |data| {
             let capacity = max_bytes - body.len();
@@ -116,6 +116,7 @@ impl JobInspector {
             Err(BodyError::TooLarge { .. }) => true,
             Err(error) => return Err(ScrapeError::BodyRead(error.to_string().into())),
         };
+        net::mask_request_secrets(&extensions, &mut body);
         Ok(ResponseExcerpt { status, body, is_truncated })
     }
 
