@@ -69,6 +69,7 @@ mod retry_policy;
 mod rollouts;
 mod rollouts_of_signals;
 mod sdks;
+mod secrets;
 mod shared_receivers;
 mod stderr;
 mod support;
