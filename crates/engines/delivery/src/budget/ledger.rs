@@ -420,7 +420,8 @@ impl Ledger {
     }
 
     fn keeps_up(&self, key: LogKey) -> bool {
-        let exempt_bytes = self.quota_max(key.quota).min(self.default_budget()) / EXEMPT_DIVISOR;
+        let budget = self.default_budget().min(self.part_of_size_limit(VOLUME_PERCENT));
+        let exempt_bytes = self.quota_max(key.quota).min(budget) / EXEMPT_DIVISOR;
         self.log(key).is_none_or(|log| !log.behind && log.buffered <= exempt_bytes)
     }
 
