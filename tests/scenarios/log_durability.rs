@@ -104,16 +104,17 @@ impl Fixture {
         file.write_all(text.as_bytes()).unwrap();
     }
 
-    async fn push(&self) {
+    /// Pushes to every source. `api_status` is the response for a line.
+    async fn push(&self, api_status: u16) {
         let [api, syslog, gelf, profiles] = self.ports;
         let client =
             net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
-        for (port, path, body) in
-            [(api, "loki/api/v1/raw", "from-api"), (profiles, "ingest?name=a", "from-sdk")]
+        for (port, path, body, status) in
+            [(api, "loki/api/v1/raw", "from-api", api_status), (profiles, "ingest?name=a", "from-sdk", 200)]
         {
             let request = http::Request::post(format!("http://127.0.0.1:{port}/{path}"));
             let response = client.send(request.body(Bytes::from(body).into()).unwrap()).await.unwrap();
-            assert!(response.status().is_success(), "{path}: {}", response.status());
+            assert_eq!(response.status(), status, "{path}");
         }
         let mut stream = TcpStream::connect(("127.0.0.1", syslog)).await.unwrap();
         stream.write_all(b"<13>1 - - - - - - from-tcp\n").await.unwrap();
@@ -149,7 +150,8 @@ async fn sigterm_during_outage_loses_and_duplicates_nothing() {
     fixture.append("first-line\nsecond-line\n2026-01-02T03:04:05Z stdout P partial-line\n");
     let (collector, address) = fixture.start(&format!("stage.cri {{}}\n{RATE_LIMIT_STAGE}")).await;
     wait_for_metric(&address, "collector_process_delayed_lines_total", 1.0).await;
-    fixture.push().await;
+    // The rate limit holds the line in memory, so it is not acknowledged.
+    fixture.push(503).await;
     for (metric, value) in
         [("loki_source_syslog_entries_total", 2.0), ("loki_source_gelf_target_entries_total", 1.0)]
     {
@@ -166,7 +168,7 @@ async fn sigkill_loses_neither_file_lines_nor_spilled_pushes() {
     fixture.append("first-line\ndelayed-line\n");
     let stages = format!("stage.match {{\nselector = `{{job=\"file\"}}`\n{RATE_LIMIT_STAGE}\n}}");
     let (collector, address) = fixture.start(&stages).await;
-    fixture.push().await;
+    fixture.push(204).await;
     wait_for_metric(&address, "collector_queue_spilled_total", PUSHED_ITEMS.len() as f64 + 1.0).await;
     collector.signal(Signal::Kill);
     collector.exited().await;
