@@ -86,7 +86,7 @@ impl Foreach {
     fn name(&self, item: &Value) -> String {
         match &self.identity(item) {
             Value::String(text) if self.hash_string_id => sha256(text.as_bytes()),
-            Value::String(text) => sanitize(text, is_letter_or_digit),
+            Value::String(text) => sanitize(&syntax::redact_credentials(text), is_letter_or_digit),
             Value::Number(Number::Float(number)) => format!("{number:.6}").replace(['.', '-'], "_"),
             Value::Number(number) => number.to_i64().to_string(),
             Value::Bool(flag) => flag.to_string(),
@@ -230,6 +230,14 @@ mod tests {
         assert_eq!(names("collection = [{name = \"db\", port = 1}]\nid = \"name\""), ["foreach_db_1"]);
         assert_eq!(names("collection = [{port = 1}]\nid = \"name\"")[0].len(), "foreach__1".len() + 64);
         assert_eq!(names("collection = [\"a\"]\nhash_string_id = true")[0].len(), "foreach__1".len() + 64);
+    }
+
+    #[test]
+    fn name_of_a_url_has_no_credentials() {
+        let [name] = &names("collection = [\"postgres://app:hunter2@db/shop?apikey=sesame\"]")[..] else {
+            panic!()
+        };
+        assert!(name.contains("db_shop") && !name.contains("hunter2") && !name.contains("sesame"), "{name}");
     }
 
     #[test]
