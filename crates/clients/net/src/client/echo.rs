@@ -4,7 +4,7 @@
 //! so it also finds them in a path without a host, in HTML and in JSON.
 
 use http::request::Parts;
-use http::{Extensions, HeaderMap, Uri};
+use http::{Extensions, HeaderValue, Uri};
 use syntax::Secret;
 use url::form_urlencoded;
 
@@ -15,6 +15,10 @@ const MIN_DISTINCT_LENGTH: usize = 8;
 #[derive(Clone)]
 pub(crate) struct RequestSecrets(Vec<Pattern>);
 
+/// The header that the client has added to a request, as an extension of its error response.
+#[derive(Clone)]
+pub(crate) struct SentAuthorization(pub HeaderValue);
+
 /// A secret that is masked wherever it follows `prefix`.
 #[derive(Clone)]
 struct Pattern {
@@ -24,9 +28,11 @@ struct Pattern {
 
 impl RequestSecrets {
     /// Collects the secret parts of the URL and headers. Returns `None` if the request has none.
-    pub(crate) fn of(request: &Parts) -> Option<Self> {
+    pub(crate) fn of(request: &Parts, authorization: Option<&SentAuthorization>) -> Option<Self> {
+        let headers = request.headers.iter().filter(|(name, _)| syntax::is_secret_parameter(name.as_str()));
+        let headers = headers.map(|(_, value)| value).chain(authorization.map(|sent| &sent.0));
         let in_url = registered_in_url(&request.uri).chain(in_query(&request.uri));
-        let patterns: Vec<Pattern> = in_url.chain(in_headers(&request.headers)).collect();
+        let patterns: Vec<Pattern> = in_url.chain(headers.filter_map(in_header)).collect();
 
         (!patterns.is_empty()).then_some(Self(patterns))
     }
@@ -85,13 +91,15 @@ fn in_query(uri: &Uri) -> impl Iterator<Item = Pattern> {
     })
 }
 
-/// Returns the values of secret headers, without a scheme such as `Bearer`.
-fn in_headers(headers: &HeaderMap) -> impl Iterator<Item = Pattern> {
-    let secrets = headers.iter().filter(|(name, _)| syntax::is_secret_parameter(name.as_str()));
-    let keys = secrets.filter_map(|(_, value)| value.to_str().ok()?.rsplit(' ').next());
+/// Returns the value of a secret header. A short one is masked only after a scheme such as `Bearer`.
+fn in_header(value: &HeaderValue) -> Option<Pattern> {
+    let value = value.to_str().ok()?;
+    let (scheme, key) = value.split_at(value.rfind(' ').map_or(0, |space| space + 1));
 
-    keys.filter(|key| key.len() >= MIN_DISTINCT_LENGTH)
-        .map(|key| Pattern { prefix: String::new(), secret: Secret::new(key) })
+    let is_distinct = key.len() >= MIN_DISTINCT_LENGTH;
+    let prefix = if is_distinct { "" } else { scheme };
+    (is_distinct || !scheme.is_empty())
+        .then(|| Pattern { prefix: prefix.to_owned(), secret: Secret::new(key) })
 }
 
 #[cfg(test)]
@@ -106,10 +114,10 @@ mod tests {
         let mut known = syntax::KnownSecrets::default();
         known.add_url(url, &["api/t0kent0ken", "code=ab"]);
         let _registered = known.register();
-        let (request, ()) = http::Request::get(url).body(()).unwrap().into_parts();
+        let (request, ()) = Request::get(url).body(()).unwrap().into_parts();
 
         let mut body = b"api: no /api/t0kent0ken/push?code=ab&db=ab for t0kent0ken".to_vec();
-        RequestSecrets::of(&request).unwrap().mask(&mut body);
+        RequestSecrets::of(&request, None).unwrap().mask(&mut body);
 
         assert_eq!(body, b"api: no /xxx/xxxxxxxxxx/push?code=xx&db=ab for xxxxxxxxxx");
     }
@@ -119,7 +127,9 @@ mod tests {
         let request = Request::post("http://h/write?db=production&X-License-Key=open%2fsesame&p=pw")
             .header("dd-api-key", "0123456789")
             .header("x-scope-orgid", "tenant-of-shop");
-        let secrets = RequestSecrets::of(&request.body(()).unwrap().into_parts().0).unwrap();
+        let authorization = SentAuthorization(HeaderValue::from_static("Basic dTpw"));
+        let secrets =
+            RequestSecrets::of(&request.body(()).unwrap().into_parts().0, Some(&authorization)).unwrap();
 
         for (body, expected) in [
             ("POST /write?X-License-Key=open%2fsesame", "POST /write?X-License-Key=xxxxxxxxxxxxx"),
@@ -128,6 +138,7 @@ mod tests {
             ("unknown key open/sesame", "unknown key xxxxxxxxxxx"),
             ("0123456789 is not a key of tenant-of-shop", "xxxxxxxxxx is not a key of tenant-of-shop"),
             ("pwd failed", "pwd failed"),
+            ("Basic dTpw is wrong", "Basic xxxx is wrong"),
         ] {
             let mut masked = body.as_bytes().to_vec();
             secrets.mask(&mut masked);

@@ -291,7 +291,7 @@ impl Inner {
                 self.credentials.renew_if_rejected(&response);
             }
             if !response.status().is_success()
-                && let Some(secrets) = RequestSecrets::of(&parts)
+                && let Some(secrets) = RequestSecrets::of(&parts, response.extensions().get())
             {
                 response.extensions_mut().insert(secrets);
             }
@@ -397,7 +397,12 @@ impl Inner {
             uses_tls = route.kind == Kind::Https;
             parts.headers.extend(route.authorization.clone().map(|value| (PROXY_AUTHORIZATION, value)));
         }
-        self.pool.send(Request::from_parts(parts, body), uses_tls).await
+        let authorization = parts.headers.get(AUTHORIZATION).cloned();
+        let mut response = self.pool.send(Request::from_parts(parts, body), uses_tls).await?;
+        if let Some(header) = authorization.filter(|_| !response.status().is_success()) {
+            response.extensions_mut().insert(echo::SentAuthorization(header));
+        }
+        Ok(response)
     }
 }
 

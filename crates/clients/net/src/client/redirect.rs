@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn removes_credential_and_sensitive_headers() {
-        let mut sensitive_value: http::HeaderValue = "k".parse().unwrap();
+        let mut sensitive_value: HeaderValue = "k".parse().unwrap();
         sensitive_value.set_sensitive(true);
         let mut headers = HeaderMap::new();
         for name in ["authorization", "cookie", "cookie2", "accept"] {
