@@ -402,7 +402,8 @@ impl Evaluator {
 
     fn apply(&self, node: &Node, arguments: Arc<dyn ErasedArguments>) -> EvaluationOutcome {
         if matches!(node.kind, Kind::Foreach) {
-            crate::foreach::migrate_directories(&*arguments, &self.storage.join(&*node.id));
+            let directory = self.storage.join(&*node.id);
+            crate::foreach::migrate_directories(&*arguments, node.secrets.is_some(), &directory);
         }
         match node.kind {
             Kind::Component(_) => EvaluationOutcome::Changed(arguments),

@@ -83,9 +83,12 @@ impl Foreach {
     }
 
     /// Returns an item's name, without the counter that distinguishes duplicates.
-    fn name(&self, item: &Value) -> String {
+    fn name(&self, item: &Value, has_secrets: bool) -> String {
+        // A word such as the name of a tenant stays readable, although headers have the type of secrets.
+        let is_secret = |text: &str| has_secrets && self.id.is_empty() && syntax::is_token(text);
+
         match &self.identity(item) {
-            Value::String(text) if self.hash_string_id => sha256(text.as_bytes()),
+            Value::String(text) if self.hash_string_id || is_secret(text) => sha256(text.as_bytes()),
             Value::String(text) => sanitize(&syntax::redact_credentials(text), is_letter_or_digit),
             Value::Number(Number::Float(number)) => format!("{number:.6}").replace(['.', '-'], "_"),
             Value::Number(number) => number.to_i64().to_string(),
@@ -161,13 +164,14 @@ pub(crate) fn exposes_metrics(arguments: &dyn ErasedArguments) -> bool {
     arguments.as_any_ref().downcast_ref::<Foreach>().is_some_and(|foreach| foreach.enable_metrics)
 }
 
-/// Returns the last path segment, the variable name and the value of each item.
-pub(crate) fn items(arguments: &dyn ErasedArguments) -> Vec<(String, Arc<str>, Value)> {
+/// Returns the last path segment, the variable name and the value of each item. `has_secrets` means that the
+/// template uses the items in secret arguments.
+pub(crate) fn items(arguments: &dyn ErasedArguments, has_secrets: bool) -> Vec<(String, Arc<str>, Value)> {
     let Some(foreach) = arguments.as_any_ref().downcast_ref::<Foreach>() else { return Vec::new() };
     let variable: Arc<str> = foreach.var.as_str().into();
     let mut name_counts: HashMap<String, usize> = HashMap::with_capacity(foreach.collection.0.len());
     let item = |item: &Value| {
-        let name = foreach.name(item);
+        let name = foreach.name(item, has_secrets);
         let prefix = ["foreach_", &name, "_"].concat();
         let count = name_counts.entry(name).or_default();
         *count += 1;
@@ -178,12 +182,12 @@ pub(crate) fn items(arguments: &dyn ErasedArguments) -> Vec<(String, Arc<str>, V
 
 /// Renames the items' data directories in `directory` that earlier releases named differently, so that
 /// disk queues and file positions survive an upgrade.
-pub(crate) fn migrate_directories(arguments: &dyn ErasedArguments, directory: &Path) {
+pub(crate) fn migrate_directories(arguments: &dyn ErasedArguments, has_secrets: bool, directory: &Path) {
     let Some(foreach) = arguments.as_any_ref().downcast_ref::<Foreach>() else { return };
     if !directory.is_dir() {
         return;
     }
-    let items = items(arguments);
+    let items = items(arguments, has_secrets);
     let current_names: HashSet<&str> = items.iter().map(|(name, ..)| name.as_str()).collect();
     let mut name_counts: HashMap<String, usize> = HashMap::new();
     for (name, _, item) in &items {
@@ -192,7 +196,7 @@ pub(crate) fn migrate_directories(arguments: &dyn ErasedArguments, directory: &P
                 sanitize(&text, |character| character.is_ascii_alphanumeric())
             }
             identity @ (Value::Null | Value::Array(_) | Value::Object(_)) => sha256(identity.to_string()),
-            _ => foreach.name(item),
+            _ => foreach.name(item, has_secrets),
         };
         let count = name_counts.entry(old_name.clone()).or_default();
         *count += 1;
@@ -215,10 +219,14 @@ mod tests {
     use super::*;
 
     fn names(body: &str) -> Vec<String> {
+        names_with(body, false)
+    }
+
+    fn names_with(body: &str, has_secrets: bool) -> Vec<String> {
         let (file, diagnostics) = syntax::parse("t", &format!("foreach \"f\" {{\n{body}\nvar = \"x\"\n}}"));
         assert!(!diagnostics.has_errors(), "{diagnostics}");
         let arguments = decode(file.body.blocks().next().unwrap(), &Scope::new()).unwrap();
-        items(&*arguments).into_iter().map(|(name, ..)| name).collect()
+        items(&*arguments, has_secrets).into_iter().map(|(name, ..)| name).collect()
     }
 
     #[test]
@@ -230,6 +238,12 @@ mod tests {
         assert_eq!(names("collection = [{name = \"db\", port = 1}]\nid = \"name\""), ["foreach_db_1"]);
         assert_eq!(names("collection = [{port = 1}]\nid = \"name\"")[0].len(), "foreach__1".len() + 64);
         assert_eq!(names("collection = [\"a\"]\nhash_string_id = true")[0].len(), "foreach__1".len() + 64);
+    }
+
+    #[test]
+    fn token_that_the_template_uses_as_a_secret_is_hashed() {
+        let names = names_with("collection = [\"shop\", \"t0kent0ken\"]", true);
+        assert_eq!(names, ["foreach_shop_1".to_owned(), format!("foreach_{}_1", sha256("t0kent0ken"))]);
     }
 
     #[test]
@@ -254,11 +268,11 @@ mod tests {
     fn directories_of_earlier_releases_are_renamed() {
         let (file, _) = syntax::parse("t", "foreach \"f\" {\ncollection = [{a = 1}]\nvar = \"x\"\n}");
         let arguments = decode(file.body.blocks().next().unwrap(), &Scope::new()).unwrap();
-        let (name, _, item) = items(&*arguments).remove(0);
+        let (name, _, item) = items(&*arguments, false).remove(0);
         let storage = tempfile::tempdir().unwrap();
         let old = storage.path().join(format!("foreach_{}_1", sha256(item.to_string())));
         std::fs::create_dir_all(old.join("queue")).unwrap();
-        migrate_directories(&*arguments, storage.path());
+        migrate_directories(&*arguments, false, storage.path());
         assert!(storage.path().join(name).join("queue").is_dir() && !old.exists());
     }
 
@@ -268,7 +282,7 @@ mod tests {
         let arguments = decode(file.body.blocks().next().unwrap(), &Scope::new()).unwrap();
         let storage = tempfile::tempdir().unwrap();
         std::fs::create_dir(storage.path().join("foreach____1")).unwrap();
-        migrate_directories(&*arguments, storage.path());
+        migrate_directories(&*arguments, false, storage.path());
         assert!(storage.path().join("foreach_é__1").is_dir());
     }
 

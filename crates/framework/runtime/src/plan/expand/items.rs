@@ -65,7 +65,7 @@ impl Expansion<'_> {
         let mut prototype = None;
         let limit = if self.context.isolation.is_some() { isolation::MAX_FOREACH_ITEMS } else { usize::MAX };
         for (index, (name, variable, value)) in
-            foreach::items(&*arguments).into_iter().take(limit).enumerate()
+            foreach::items(&*arguments, has_secrets).into_iter().take(limit).enumerate()
         {
             let scope = names.module.scope().child().with(variable.clone(), value);
             let path = [&*id, "/", &*name].concat();
