@@ -21,6 +21,10 @@ pub(super) fn progress(nodes: &[NodeRow]) -> String {
             "\nCluster keys on all nodes: {}. This step of the rotation is complete.\n",
             describe(keys)
         ),
+        [[], keys] => format!(
+            "\nCluster keys on the upgraded nodes: {}. Nodes of release 1.3.0 do not report theirs.\n",
+            describe(keys)
+        ),
         _ => {
             let lines = groups.iter().map(|(keys, names)| format!("  {}: {}\n", list(names), describe(keys)));
             let heading =
@@ -63,6 +67,7 @@ mod tests {
     #[test]
     fn matching_keys_take_one_line() {
         assert_eq!(progress_of(&["", ""]), "");
+        assert!(progress_of(&["", "01d0"]).starts_with("\nCluster keys on the upgraded nodes: 01d0."));
         assert_eq!(progress_of(&["01d0", "01d0"]), "\nCluster key on all nodes: 01d0.\n");
         assert_eq!(
             progress_of(&["4e37 01d0", "4e37 01d0"]),
