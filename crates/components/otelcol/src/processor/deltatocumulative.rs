@@ -1,5 +1,6 @@
 //! `otelcol.processor.deltatocumulative`: converts delta metrics to cumulative temporality.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -59,6 +60,41 @@ struct AccumulatedSeries {
     value: PointValue,
     start: u64,
     last_time: u64,
+    /// A period without deltas, which a late one may fill. It does not move with the series.
+    gap: Range<u64>,
+    /// The timestamp of the latest sample, which can be later than `last_time`.
+    sample_time: u64,
+}
+
+impl AccumulatedSeries {
+    /// Returns the timestamp for a total at `time`, in a later millisecond than the previous one. It leads
+    /// by at most a second, because backends reject samples from the future.
+    fn next_sample_time(&mut self, time: u64) -> u64 {
+        const MILLISECOND: u64 = 1_000_000;
+
+        let previous = self.sample_time.max(self.last_time) / MILLISECOND;
+        let next = previous.saturating_add(1).saturating_mul(MILLISECOND);
+        self.sample_time = next.clamp(time, time.saturating_add(1000 * MILLISECOND));
+        self.sample_time
+    }
+
+    /// Records the period of a delta. Returns false if an earlier delta may have covered it.
+    fn cover(&mut self, period: Range<u64>) -> bool {
+        if period.end > self.last_time {
+            if period.start > self.last_time {
+                self.gap = self.last_time..period.start;
+            }
+            return true;
+        }
+
+        let is_in_gap = !period.is_empty() && self.gap.start <= period.start && period.end <= self.gap.end;
+        if is_in_gap && period.end == self.gap.end {
+            self.gap.end = period.start;
+        } else if is_in_gap {
+            self.gap.start = period.end;
+        }
+        is_in_gap
+    }
 }
 
 impl MovableState for AccumulatedSeries {
@@ -73,6 +109,8 @@ impl MovableState for AccumulatedSeries {
             start: input.take_u64_le()?,
             last_time: input.take_u64_le()?,
             value: PointValue::decode_with_extremes(input)?,
+            gap: 0..0,
+            sample_time: 0,
         })
     }
 
@@ -123,6 +161,8 @@ pub struct DeltaToCumulative {
     arguments: Arguments,
     /// Shared with the instances before and after a reload.
     streams: Arc<Mutex<Streams<AccumulatedSeries>>>,
+    /// Whether the totals become samples. Those have milliseconds, and need not equal Alloy's output.
+    is_embedded: bool,
     /// `None` if the node processes only its own input.
     cluster: Option<Arc<Cluster>>,
     tracked: IntGauge,
@@ -154,6 +194,7 @@ impl Transform for DeltaToCumulative {
         let points = metrics.counters("otelcol_deltatocumulative_datapoints_total", help, &["error"]);
         Ok(Self {
             arguments: arguments.clone(),
+            is_embedded: false,
             streams: Arc::new(Mutex::new(Streams::new(setup)?)),
             cluster: setup
                 .services()
@@ -218,7 +259,7 @@ impl DeltaToCumulative {
             debug_metrics: DebugMetrics::default(),
         };
 
-        let conversion = Self::new(&arguments, setup)?;
+        let conversion = Self { is_embedded: true, ..Self::new(&arguments, setup)? };
         conversion.streams.lock().key_of = key_of;
         Ok(conversion)
     }
@@ -280,14 +321,29 @@ impl DeltaToCumulative {
         let mut is_new = false;
         let sum = streams.get_or_insert(entry, max, || {
             is_new = true;
-            (AccumulatedSeries { value: delta.clone(), start, last_time: time }, delta.heap_bytes())
+            (
+                AccumulatedSeries {
+                    value: delta.clone(),
+                    start,
+                    last_time: time,
+                    gap: 0..start,
+                    sample_time: 0,
+                },
+                delta.heap_bytes(),
+            )
         });
 
         let sum = sum.ok_or(DropReason::Limit)?;
         if is_new {
             return Ok(Outcome::Started);
         }
-        if has_peers && is_count_of_connector(entry) {
+        if self.is_embedded {
+            if !is_count_of_connector(entry) && !sum.cover(start..time) {
+                return Err(DropReason::OutOfOrder);
+            }
+            time = time.max(sum.last_time);
+            entry.point.set_time(sum.next_sample_time(time));
+        } else if has_peers && is_count_of_connector(entry) {
             time = time.max(sum.last_time.saturating_add(1));
             entry.point.set_time(time);
         } else if start < sum.start {

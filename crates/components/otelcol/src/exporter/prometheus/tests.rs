@@ -141,6 +141,41 @@ fn unknown_temporality_is_dropped_and_no_value_flag_marks_staleness() {
     );
 }
 
+/// Sends deltas of 1 with these periods in nanoseconds. Returns the timestamps and values of the samples.
+fn totals(periods: &[(u64, u64)]) -> Vec<(i64, f64)> {
+    let (collected, receiver) = (MockQueue::default(), MetricsReceiver::new("to"));
+    receiver.fill(collected.clone());
+    let setup = Setup::detached("x", Path::new("/nowhere"), Services::default());
+    let arguments =
+        syntax::decode_str(&format!("forward_to = []\n{NO_INFO_LABELS}"), &syntax::Scope::new()).unwrap();
+    let bridge = Prometheus::new(&arguments, &setup).unwrap();
+    let next = Fanout::new(vec![receiver], &setup).unwrap();
+
+    for (start, end) in periods {
+        let point = format!(r#"{{"asInt":1,"startTimeUnixNano":"{start}","timeUnixNano":"{end}"}}"#);
+        let json = request(&format!(
+            r#"{{"name":"d","sum":{{"aggregationTemporality":1,"dataPoints":[{point}]}}}}"#
+        ));
+        let bytes = from_json(Kind::Metrics, json.as_bytes()).unwrap();
+        bridge.convert(Telemetry::validate(Kind::Metrics, bytes.into()).unwrap(), &next);
+    }
+    collected.take().iter().flat_map(|batch| batch.iter().map(|(_, time, value)| (time, value))).collect()
+}
+
+#[test]
+fn late_delta_is_added_once() {
+    let periods = [2, 1, 1, 4, 3, 3, 4, 2, 5].map(|n: u64| (n * 1_000_000_000, (n + 1) * 1_000_000_000));
+
+    assert_eq!(totals(&periods), [(3000, 1.0), (3001, 2.0), (5000, 3.0), (5001, 4.0), (6000, 5.0)]);
+}
+
+#[test]
+fn concurrent_counts_are_added_with_distinct_timestamps() {
+    let periods = [9_000_500, 9_000_100, 9_000_500, 20_000_000].map(|time| (time, time));
+
+    assert_eq!(totals(&periods), [(9, 1.0), (10, 2.0), (11, 3.0), (20, 4.0)]);
+}
+
 #[test]
 fn point_attributes_override_job_and_scope_labels() {
     let metric = r#"{"name":"g","gauge":{"dataPoints":[

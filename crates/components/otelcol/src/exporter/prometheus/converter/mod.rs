@@ -37,6 +37,8 @@ pub(crate) struct Converter {
     chunks: PushCache,
     latest: LatestTimestamps,
     totals: DeltaToCumulative,
+    /// Held until a total is forwarded, so that the totals of concurrent requests stay in order.
+    delta_order: Mutex<()>,
     out_of_order: IntCounter,
     /// Shared with the instances before and after a reload, like the next two fields.
     target_info: Arc<Mutex<TargetInfo>>,
@@ -73,6 +75,7 @@ impl Transform for Converter {
                 key_of_deltas,
                 setup,
             )?,
+            delta_order: Mutex::default(),
             out_of_order: out_of_order.map_err(BuildError::new)?,
             target_info: Arc::default(),
             collisions: Arc::new(Mutex::new(Collisions::new(setup)?)),
@@ -103,11 +106,13 @@ impl Transform for Converter {
 
     fn apply(&self, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
         let receipt = Receipt::combine(telemetry.parts().iter().map(|part| part.receipt.clone()));
-        if telemetry.resources().any(|group| has_deltas(&group)) {
+        let order = telemetry.resources().any(|group| has_deltas(&group)).then(|| self.delta_order.lock());
+        if order.is_some() {
             telemetry = self.totals.accumulate(telemetry, next);
         }
 
         receipt.scope(|| self.convert_request(&telemetry));
+        drop(order);
         receipt.acknowledge();
         Otlp::acknowledge(telemetry);
     }
