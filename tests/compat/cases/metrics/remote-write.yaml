@@ -413,9 +413,9 @@ cases:
           - {labels: {__name__: c, secret: x, zone: ''}, value: 4}
           - {labels: {__name__: d, cluster: c, A: upper}, value: 5}
 differences:
-  - summary: If a native histogram is not sent, its exemplars are not sent either. Alloy sends them.
-    reason: Receivers reject exemplars of a series that they have not received.
-    cases: [exemplars-of-unsent-histograms]
+  - summary: "`send_native_histograms` defaults to `true`. Alloy drops native histograms by default, but sends their exemplars."
+    reason: Scraped and pushed histograms are not discarded. If they are turned off, so are their exemplars, which receivers would reject.
+    cases: [exemplars-of-unsent-histograms, exemplars-and-histograms]
   - summary: "A zero `remote_timeout` in `prometheus.remote_write` is an error at load time. Alloy loads it, and every request times out."
     reason: "The error names the argument at load time. Alloy starts, but delivers nothing."
     cases: ['arguments \[.* > remote_timeout = "0s"\]']

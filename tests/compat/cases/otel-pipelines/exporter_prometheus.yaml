@@ -395,3 +395,6 @@ differences:
       alone."
     reason: "The exemplars refer to a series that the receiver does not have."
     cases: ['types \[.* > convert_classic_histograms_to_nhcb = true\]']
+  - summary: "`otelcol.exporter.prometheus` adds up deltas. Alloy drops them."
+    reason: "Several SDKs and connectors send only deltas."
+    cases: [types, 'types \[.* > (add_metric_suffixes|honor_metadata|include_scope_info|include_target_info|keep_identifying_resource_attributes|resource_to_telemetry_conversion) = .*\]']

@@ -75,6 +75,9 @@ cases:
     quiet: 4
 
 differences:
+  - summary: "Scraped native histograms are sent unless `send_native_histograms` is false. Prometheus sends them only if it is true."
+    reason: "The collector has no local storage, so they would be lost."
+    cases: [requests, selection]
   - summary: "Metadata is also sent for `up` and the `scrape_*` series. Prometheus sends only that of exposed metrics."
     reason: "Downstream components need their types, and the samples are the same."
     cases: [metadata]

@@ -160,7 +160,7 @@ fn exporter_settings_are_converted() {
         (
             "prometheus_remote_write",
             "tls: {insecure: true, insecure_skip_verify: true}",
-            "histograms = true } }",
+            "url = \"https://m:1\" } }",
         ),
         (
             "prometheus_remote_write",
