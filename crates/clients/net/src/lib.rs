@@ -53,6 +53,7 @@ pub use client::lifetime::WRITER_CONNECTION_AGE;
 pub use client::liveness::Liveness;
 pub use client::poller::{UrlPoller, UrlPollerConfig};
 pub use client::probe;
+pub use client::window::ReadPace;
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
 pub use compression::{BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER};
 pub use config::{

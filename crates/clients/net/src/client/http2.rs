@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -19,7 +20,14 @@ use parking_lot::Mutex;
 use crate::client::connection::SendError;
 use crate::client::liveness::Liveness;
 use crate::client::stream::Stream;
+use crate::client::window::{self, CONNECTION_WINDOW, ReadPace};
 use crate::executor::Executor;
+
+/// How many cancelled streams are remembered, and for how long, so that their remaining frames are ignored.
+/// h2 counts a frame for a forgotten stream as an error, and closes the connection after 1024 errors. The
+/// number covers the stream limit of a Kubernetes API server.
+const MAX_CANCELLED_STREAMS: usize = 1024;
+const CANCELLED_STREAM_MEMORY: Duration = Duration::from_secs(30);
 
 type Driver = Connection<Stream, Full<Bytes>, Executor>;
 
@@ -30,6 +38,8 @@ pub(crate) struct Http2 {
     /// The connection driver, which tracks the server's stream limit. `None` once the connection has ended.
     driver: Arc<Mutex<Option<Driver>>>,
     active_streams: Arc<AtomicUsize>,
+    /// How many streams fit into the connection's window.
+    streams_in_window: usize,
 }
 
 /// A request's stream slot on a connection, released on drop.
@@ -62,10 +72,16 @@ impl Http2 {
         max_head: usize,
         pings: Liveness,
         idle_pings: IdlePings,
+        read_pace: ReadPace,
     ) -> hyper::Result<Self> {
         stream.abort_switch().limit_unsent_data();
 
+        let stream_window = read_pace.stream_window(memory::budget().limit());
         let (sender, driver) = Builder::new(Executor)
+            .initial_stream_window_size(stream_window)
+            .initial_connection_window_size(CONNECTION_WINDOW)
+            .max_concurrent_reset_streams(MAX_CANCELLED_STREAMS)
+            .reset_stream_duration(CANCELLED_STREAM_MEMORY)
             .timer(TokioTimer::new())
             .keep_alive_interval(pings.idle)
             .keep_alive_timeout(pings.timeout)
@@ -76,7 +92,8 @@ impl Http2 {
             .await?;
         let driver = Arc::new(Mutex::new(Some(driver)));
         attribution::spawn(drive(driver.clone()));
-        Ok(Self { sender, driver, active_streams: Arc::default() })
+        let streams_in_window = window::max_streams(stream_window);
+        Ok(Self { sender, driver, active_streams: Arc::default(), streams_in_window })
     }
 
     pub(crate) fn is_closed(&self) -> bool {
@@ -87,7 +104,8 @@ impl Http2 {
     /// because the server might reject more.
     pub(crate) fn has_capacity(&self) -> bool {
         let max_streams = self.driver.lock().as_ref().map_or(0, Driver::current_max_send_streams);
-        !self.is_closed() && self.active_streams.load(Ordering::Relaxed) < max_streams
+        !self.is_closed()
+            && self.active_streams.load(Ordering::Relaxed) < max_streams.min(self.streams_in_window)
     }
 
     /// Reserves a stream slot even if none is free. In that case, the request waits for another one to

@@ -25,6 +25,7 @@ pub(crate) mod request_target;
 pub(crate) mod resolve;
 pub(crate) mod round_robin;
 pub(crate) mod stream;
+pub(crate) mod window;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -60,6 +61,7 @@ use proxy::{Kind, Proxy};
 use redirect::{MAX_REQUESTS, Redirect};
 use resolve::Resolver;
 use stream::OpenConnections;
+use window::ReadPace;
 
 #[doc(hidden)]
 pub use self::head_normalizer::fuzz as fuzz_response_head;
@@ -125,6 +127,8 @@ pub struct ClientOptions {
     pub keeps_body: bool,
     /// When HTTP/2 is used if `enable_http2` is not set.
     pub http2: Http2Use,
+    /// How responses are read, which determines how much unread data an HTTP/2 server may send.
+    pub read_pace: ReadPace,
     /// A Unix socket, such as Docker's, that is used for all connections regardless of the URL's host.
     pub socket: Option<PathBuf>,
     /// Whether each connection uses one randomly chosen address of the host, without fallback
@@ -153,6 +157,7 @@ impl Default for ClientOptions {
             max_buffer: 64 << 10,
             keeps_body: false,
             http2: Http2Use::Offered,
+            read_pace: ReadPace::Prompt,
             socket: None,
             round_robin_dns: false,
             internal: None,
@@ -259,6 +264,11 @@ impl Client {
                     }),
             }
         })
+    }
+
+    /// Makes later requests use new connections. Requests in progress continue.
+    pub fn retire_connections(&self) {
+        self.0.pool.retire_all();
     }
 
     /// Opens a connection as for a request to `uri`, including the proxy and the TLS handshake, and closes it

@@ -234,6 +234,14 @@ impl Pool {
         }
     }
 
+    /// Drops all pooled connections.
+    pub(crate) fn retire_all(&self) {
+        let mut state = self.idle_connections.state.lock();
+
+        state.http1.clear();
+        state.http2.clear();
+    }
+
     /// Reserves a pooled connection, or opens one if none is available or its replacement is due.
     async fn check_out(
         &self,
@@ -289,7 +297,9 @@ impl Pool {
 
         let pings = self.options.liveness.unwrap_or(crate::Liveness::HTTP2);
         let new_connection =
-            Http2::new(stream, self.max_buffer(), pings, self.idle_pings).await.map_err(connect_error)?;
+            Http2::new(stream, self.max_buffer(), pings, self.idle_pings, self.options.read_pace)
+                .await
+                .map_err(connect_error)?;
         let is_pooled = self.options.keep_alive && !self.connector.0.open_connections.exceeds_limit();
         Ok(if is_pooled {
             self.idle_connections.add_http2(peer, new_connection, lifetime, generation)

@@ -34,6 +34,7 @@ pub use crate::client::redirect::{
 };
 use crate::client::request_target::{host, prepare_http1, prepare_http2};
 use crate::client::stream::Stream;
+use crate::client::window::ReadPace;
 use crate::client::{ClientOptions, Http2Use, take_userinfo};
 use crate::config::{Authorization, BasicAuth, CloudAuthConfig, HttpClientConfig, TlsConfig};
 use crate::error::{ConfigError, Error, Step, StepError};
@@ -301,6 +302,6 @@ async fn send_http1(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper:
 
 async fn send_http2(stream: Stream, mut request: Request<Full<Bytes>>) -> hyper::Result<Response<Incoming>> {
     prepare_http2(&mut request);
-    let connection = Http2::new(stream, MAX_HEAD_SIZE, PINGS, IdlePings::Skip).await?;
+    let connection = Http2::new(stream, MAX_HEAD_SIZE, PINGS, IdlePings::Skip, ReadPace::Prompt).await?;
     connection.exchange(request, ConnectionUse::First).await.map_err(|failure| failure.error)
 }

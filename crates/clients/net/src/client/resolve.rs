@@ -34,7 +34,7 @@ pub(crate) type LookupResult = Result<Arc<[IpAddr]>, Arc<str>>;
 /// A caching resolver.
 pub(crate) struct Resolver {
     lookup: Box<Lookup>,
-    lookup_permits: Semaphore,
+    lookup_permits: Arc<Semaphore>,
     cache: Mutex<HashMap<Box<str>, Arc<Slot>>>,
 }
 
@@ -54,7 +54,7 @@ impl Resolver {
     ) -> Self {
         Self {
             lookup: Box::new(lookup),
-            lookup_permits: Semaphore::new(MAX_LOOKUPS),
+            lookup_permits: Arc::new(Semaphore::new(MAX_LOOKUPS)),
             cache: Mutex::default(),
         }
     }
@@ -105,8 +105,16 @@ impl Resolver {
 
     async fn lookup_uncached(&self, host: &str) -> LookupResult {
         // The semaphore is never closed, and the lookup would be correct without a permit.
-        let _permit = self.lookup_permits.acquire().await;
-        match (self.lookup)(host.to_owned()).await {
+        let permit = self.lookup_permits.clone().acquire_owned().await;
+
+        // A lookup occupies its thread even after the caller has given up, so its own task holds the permit.
+        let lookup = (self.lookup)(host.to_owned());
+        let task = attribution::spawn(async move {
+            let _permit = permit;
+            lookup.await
+        });
+
+        match task.await.unwrap_or_else(|error| Err(error.into())) {
             Ok(addresses) if addresses.is_empty() => Err("no addresses found".into()),
             Ok(addresses) => Ok(addresses.into()),
             Err(error) => Err(error.to_string().into()),
@@ -126,6 +134,22 @@ mod tests {
     use tokio::time::advance;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn abandoned_lookups_count_against_the_limit() {
+        let started = Arc::new(Mutex::new(0));
+        let counter = started.clone();
+        let resolver = Resolver::new(move |_| {
+            *counter.lock() += 1;
+            Box::pin(std::future::pending())
+        });
+
+        for _ in 0..2 * MAX_LOOKUPS {
+            tokio::time::timeout(Duration::from_secs(1), resolver.resolve("a.test")).await.unwrap_err();
+        }
+
+        assert_eq!(*started.lock(), MAX_LOOKUPS);
+    }
 
     /// Returns a resolver that resolves names with a dot in 10 ms, and its lookup counter.
     fn mock_resolver() -> (Arc<Resolver>, Arc<AtomicUsize>) {

@@ -74,6 +74,7 @@ async fn requests_above_stream_limit_open_more_connections() {
     assert!(connections.load(Ordering::SeqCst) <= 1 + CONCURRENCY, "the second round reuses the connections");
 }
 
+const DATA: u8 = 0;
 const HEADERS: u8 = 1;
 const RST_STREAM: u8 = 3;
 const SETTINGS: u8 = 4;
@@ -174,6 +175,46 @@ async fn possibly_processed_request_is_not_retried() {
         second_post(&[&[ok, |stream| go_away(stream, NO_ERROR)], &[ok]]).await.unwrap_err().step,
         Step::Exchange
     );
+}
+
+#[tokio::test]
+async fn late_frames_of_cancelled_streams_do_not_close_the_connection() {
+    const STREAMS: usize = 200;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        let (mut socket, _) = listener.accept().await.unwrap();
+        socket.write_all(&frame(SETTINGS, 0, 0, &[])).await.unwrap();
+        socket.read_exact(&mut [0; 24]).await.unwrap(); // the preface
+
+        let mut cancelled = Vec::new();
+        for _ in 0..STREAMS {
+            let stream = next_request(&mut socket).await.unwrap();
+            socket.write_all(&frame(HEADERS, 4, stream, &[0x88])).await.unwrap();
+            cancelled.push(stream);
+        }
+
+        // These frames were in transit when the client cancelled their streams.
+        let last = next_request(&mut socket).await.unwrap();
+        for _ in 0..20 {
+            let frames = cancelled.iter().flat_map(|stream| frame(DATA, 0, *stream, b"line\n"));
+            socket.write_all(&frames.collect::<Vec<u8>>()).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        socket.write_all(&ok(last)).await.unwrap();
+        next_request(&mut socket).await;
+    });
+    let options = net::ClientOptions { http2: net::Http2Use::Always, ..Default::default() };
+    let client = crate::support::client_with("", options);
+
+    let mut responses = Vec::new();
+    for _ in 0..STREAMS {
+        responses.push(client.send(get(&url)).await.unwrap());
+    }
+    drop(responses);
+
+    let last = tokio::time::timeout(TEST_TIMEOUT, client.send(get(&url))).await.unwrap();
+    assert_eq!(last.unwrap().status(), 200);
 }
 
 #[tokio::test]
