@@ -6,6 +6,7 @@ use syntax::{Block, Secret};
 
 use crate::client::headers;
 use crate::url::ProxyUrl;
+use crate::client::proxy::no_proxy;
 
 /// Selects the proxy and the hosts that bypass it.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
@@ -48,6 +49,7 @@ impl ProxyConfig {
         if !has_url && !self.no_proxy.is_empty() {
             return Err("if no_proxy is configured, proxy_url must also be configured".to_owned());
         }
+        no_proxy::check_ranges(&self.no_proxy).map_err(|error| format!("no_proxy: {error}"))?;
         headers::parse_any(&self.proxy_connect_header).map(drop)
     }
 }

@@ -94,6 +94,11 @@ fn rejects_conflicting_arguments_with_alloy_messages() {
         ),
         ("no_proxy = \"a\"", "if no_proxy is configured, proxy_url must also be configured"),
         (
+            "proxy_url = \"http://a\"\nno_proxy = \"a, 10.0.0.0/33\"",
+            "no_proxy: entry 2 is not a valid CIDR range; write a range as 10.0.0.0/8, and a host without a \
+             scheme or path",
+        ),
+        (
             "proxy_from_environment = true\nproxy_url = \"http://a\"",
             "if proxy_from_environment is configured, proxy_url must not be configured",
         ),

@@ -1,11 +1,12 @@
 //! Proxy selection. Plain `http` requests are forwarded to HTTP proxies with their absolute URL. `https`
 //! requests, and all requests through SOCKS proxies, use a tunnel.
 
-mod no_proxy;
+pub(crate) mod no_proxy;
 pub(crate) mod socks5;
 pub(crate) mod tunnel;
 
 use std::sync::Arc;
+use std::sync::Once;
 
 use http::{HeaderMap, HeaderValue, Uri};
 use syntax::Secret;
@@ -68,6 +69,7 @@ impl Proxy {
         }
         let Some(url) = config.proxy_url.parsed() else { return Ok(None) };
         let route = Arc::new(Route::parse(url).map_err(|error| ConfigError::new("proxy_url", error))?);
+        no_proxy::check_ranges(&config.no_proxy).map_err(|error| ConfigError::new("no_proxy", error))?;
         let bypass = (!config.no_proxy.is_empty()).then(|| NoProxy::parse(&config.no_proxy));
         Ok(Some(Self {
             http: Some(route.clone()),
@@ -86,10 +88,17 @@ impl Proxy {
             let url: ProxyUrl = value.parse().map_err(invalid)?;
             url.parsed().map(|url| Route::parse(url).map(Arc::new).map_err(invalid)).transpose()
         };
+        // Other programs share the variable and accept other notations, so it does not fail the client.
+        let bypassed = environment.first(&["NO_PROXY", "no_proxy"]).unwrap_or_default();
+        if let Err(error) = no_proxy::check_ranges(&bypassed) {
+            static WARNING: Once = Once::new();
+            WARNING.call_once(|| tracing::warn!(error, "ignoring an invalid entry of NO_PROXY"));
+        }
+
         Ok(Self {
             http: route(["HTTP_PROXY", "http_proxy"])?,
             https: route(["HTTPS_PROXY", "https_proxy"])?,
-            bypass: Some(NoProxy::parse(&environment.first(&["NO_PROXY", "no_proxy"]).unwrap_or_default())),
+            bypass: Some(NoProxy::parse(&bypassed)),
             // Under CGI, a client's `Proxy` header becomes HTTP_PROXY (https://httpoxy.org).
             forbidden_reason: environment
                 .get("REQUEST_METHOD")

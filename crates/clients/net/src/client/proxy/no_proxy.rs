@@ -45,6 +45,21 @@ impl NoProxy {
     }
 }
 
+/// Checks that each entry with a slash is a CIDR range. Otherwise it matches nothing, and the proxy receives
+/// the requests that were meant to bypass it.
+pub(crate) fn check_ranges(list: &str) -> Result<(), String> {
+    let is_invalid = |entry: &str| entry.contains('/') && entry.parse::<IpNet>().is_err();
+
+    // The entry is not quoted, because a URL in the list could contain a password.
+    match list.split(',').map(str::trim).position(is_invalid) {
+        None => Ok(()),
+        Some(index) => Err(format!(
+            "entry {} is not a valid CIDR range; write a range as 10.0.0.0/8, and a host without a scheme or path",
+            index + 1
+        )),
+    }
+}
+
 impl Rule {
     fn parse(entry: &str) -> Option<Self> {
         if entry == "*" {
@@ -120,6 +135,16 @@ mod tests {
                 let (name, port) = split(host);
                 assert_eq!(rules.bypasses(&name, port), expected, "{list:?}: {host}");
             }
+        }
+    }
+
+    #[test]
+    fn invalid_range_is_reported_with_its_position() {
+        assert_eq!(check_ranges("a.example, 10.1.2.3/8 ,FD00::/16,,*"), Ok(()));
+
+        for entry in ["10.0.0.0/33", "10.0.0/8", "10.0.0.0/", "[fd00::]/16", "http://a.example"] {
+            let error = check_ranges(&format!("a.example, {entry}")).unwrap_err();
+            assert!(error.starts_with("entry 2 is not a valid CIDR range"), "{entry}: {error}");
         }
     }
 
