@@ -10,7 +10,7 @@ use futures_util::future::BoxFuture;
 use http::{Response, StatusCode, header};
 use http_body::Body;
 use http_body_util::Full;
-use net::{Client, ClientOptions, Liveness, ResponseBody, read_body};
+use net::{Client, ClientOptions, Liveness, ReadPace, ResponseBody, read_body};
 use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -46,6 +46,8 @@ pub struct Api {
 struct Session {
     url: Url,
     client: Client,
+    /// The client for logs. Its streams have small windows, because many of them can be paused at once.
+    log_client: Client,
     expires: Option<SystemTime>,
 }
 
@@ -78,7 +80,30 @@ impl Api {
         parameters: &'a [(&str, &str)],
         accept: &'a str,
     ) -> BoxFuture<'a, Result<Response<ResponseBody>, RequestError>> {
-        Box::pin(self.send(path, parameters, accept, None))
+        Box::pin(self.send(path, parameters, accept, None, ReadPace::Prompt))
+    }
+
+    /// Like [`Api::get`], for a container's log. The caller may stop reading the response for any time.
+    ///
+    /// # Errors
+    /// Fails if there is no response, or its status is not 200.
+    pub fn get_log<'a>(
+        self: &'a Arc<Self>,
+        path: &'a [&str],
+        parameters: &'a [(&str, &str)],
+    ) -> BoxFuture<'a, Result<Response<ResponseBody>, RequestError>> {
+        Box::pin(self.send(path, parameters, "*/*", None, ReadPace::Pausing))
+    }
+
+    /// Makes later requests use new connections.
+    pub(crate) fn retire_connections(&self) {
+        // A locked session is being replaced, or is in use for an instant. The next stall repeats the call.
+        if let Ok(session) = self.session.try_lock()
+            && let Some(session) = &*session
+        {
+            session.client.retire_connections();
+            session.log_client.retire_connections();
+        }
     }
 
     /// Checks whether the client may list a resource in a namespace. Any authenticated client may check.
@@ -100,7 +125,8 @@ impl Api {
             },
         });
         let path = ["apis", "authorization.k8s.io", "v1", "selfsubjectaccessreviews"];
-        let response = self.send(&path, &[], "application/json", Some(review.to_string())).await?;
+        let response =
+            self.send(&path, &[], "application/json", Some(review.to_string()), ReadPace::Prompt).await?;
         let review: serde_json::Value = read_json(response, MAX_OBJECT).await?;
         Ok(review["status"]["allowed"] == true)
     }
@@ -111,6 +137,7 @@ impl Api {
         parameters: &[(&str, &str)],
         accept: &str,
         post_body: Option<String>,
+        read_pace: ReadPace,
     ) -> Result<Response<ResponseBody>, RequestError> {
         let api = self.clone();
         // Use a separate task, because the caller may cancel before a plugin returns the credentials, and the
@@ -133,7 +160,11 @@ impl Api {
         };
         let body = Full::new(Bytes::from(post_body.unwrap_or_default()));
         let request = request.header(header::ACCEPT, accept).body(body);
-        let response = session.client.send(request.map_err(RequestError::new)?).await;
+        let client = match read_pace {
+            ReadPace::Prompt => &session.client,
+            ReadPace::Pausing => &session.log_client,
+        };
+        let response = client.send(request.map_err(RequestError::new)?).await;
         let response = response
             .map_err(|error| RequestError { step: Some(error.step), ..RequestError::classified(error) })?;
         if response.status() == success {
@@ -177,15 +208,18 @@ impl Api {
             client.tls_config.key_pem = credentials.key;
             expires = credentials.expires;
         }
-        let options = ClientOptions {
-            timeout: Some(HEAD_TIMEOUT),
-            liveness: Some(LIVENESS),
-            environment: self.env.environment.clone(),
-            ..ClientOptions::default()
+        let new_client = |read_pace| {
+            let options = ClientOptions {
+                timeout: Some(HEAD_TIMEOUT),
+                liveness: Some(LIVENESS),
+                read_pace,
+                environment: self.env.environment.clone(),
+                ..ClientOptions::default()
+            };
+            Client::new(&client, options).map_err(|error| RequestError::classified(net::classified(error)))
         };
-        let client = Client::new(&client, options)
-            .map_err(|error| RequestError::classified(net::classified(error)))?;
-        Ok(session.insert(Arc::new(Session { url, client, expires })).clone())
+        let (client, log_client) = (new_client(ReadPace::Prompt)?, new_client(ReadPace::Pausing)?);
+        Ok(session.insert(Arc::new(Session { url, client, log_client, expires })).clone())
     }
 
     pub(crate) fn uses_paginated_lists(&self) -> bool {

@@ -9,16 +9,12 @@ use tokio::time::{Instant, sleep};
 use crate::api::Api;
 use crate::error::RequestError;
 use crate::event::Event;
-use crate::lines::{Lines, StreamEnd};
 use crate::object::Object;
 use crate::oldest_changes::OldestChanges;
 use crate::page::Page;
+use crate::watch_stream::{WatchEnd, WatchStream};
 use crate::watches::Query;
 
-/// The range of watch durations in seconds: 5 to 10 minutes, as in client-go.
-const WATCH_SECONDS: std::ops::Range<u64> = 300..600;
-/// The grace period after a watch's timeout. A watch that the server has not ended by then is dead.
-const WATCH_GRACE: Duration = Duration::from_secs(30);
 /// The maximum number of changes returned at once.
 const MAX_BATCH: usize = 500;
 /// The delay between watches that the server ends immediately.
@@ -40,7 +36,7 @@ enum State<O> {
     List(Option<Page<O>>, String),
     /// Returning the objects of a finished list, which has this version.
     Listed(Box<str>),
-    Watch(Option<Lines>, Instant),
+    Watch(Option<WatchStream>, Instant),
 }
 
 /// A batch of changes.
@@ -104,7 +100,7 @@ impl<O: Object> Changes<O> {
                     if started.elapsed() < RECONNECT_DELAY {
                         sleep(RECONNECT_DELAY).await;
                     }
-                    match self.watch().await {
+                    match WatchStream::open(&self.api, &self.query, O::RESOURCE, Some(&self.version)).await {
                         Ok(lines) => self.state = State::Watch(Some(lines), Instant::now()),
                         Err(error) => self.handle_error(error)?,
                     }
@@ -112,10 +108,8 @@ impl<O: Object> Changes<O> {
                 State::Watch(Some(lines), _) => {
                     let result = match lines.next().await {
                         Ok(line) => self.read_batch(&line),
-                        Err(StreamEnd::TooLong) => {
-                            Err(RequestError::new("a watch event exceeds the maximum object size"))
-                        }
-                        Err(StreamEnd::Closed | StreamEnd::Disconnected | StreamEnd::TimedOut) => {
+                        Err(WatchEnd::Failed(error)) => Err(error),
+                        Err(WatchEnd::Completed | WatchEnd::Interrupted) => {
                             if let State::Watch(lines, _) = &mut self.state {
                                 *lines = None;
                             }
@@ -163,19 +157,6 @@ impl<O: Object> Changes<O> {
             self.version.clone_from(version);
         }
         ChangeBatch { objects, version, is_partial_list: true }
-    }
-
-    async fn watch(&mut self) -> Result<Lines, RequestError> {
-        let duration = rand::random_range(WATCH_SECONDS);
-        let seconds = duration.to_string();
-        let parameters = vec![
-            ("watch", "1"),
-            ("allowWatchBookmarks", "true"),
-            ("timeoutSeconds", &seconds),
-            ("resourceVersion", &self.version),
-        ];
-        let response = self.query.send(&self.api, O::RESOURCE, parameters, "PartialObjectMetadata").await?;
-        Ok(Lines::new(response.into_body(), Duration::from_secs(duration) + WATCH_GRACE))
     }
 
     /// Processes a line of the watch, and any further lines that are already buffered.

@@ -27,6 +27,7 @@ pub mod selector;
 mod status;
 pub mod target;
 mod tracker;
+mod watch_stream;
 mod watches;
 
 pub use access::{Access, HostEnvironment, ServerIdentity};

@@ -13,19 +13,15 @@ use crate::api::Api;
 use crate::backoff::WatchRetry;
 use crate::error::RequestError;
 use crate::event::Event;
-use crate::lines::{Lines, StreamEnd};
 use crate::object::{Object as _, Pod};
 use crate::objects::{ErasedObject, Kind, ObjectMap, ParsedObject};
+use crate::watch_stream::{WatchEnd, WatchStream};
 use crate::watches::{Query, WatchState};
 
-/// The range of watch durations in seconds. It is randomized, so that the nodes of a cluster do not reconnect
-/// simultaneously.
-const WATCH_SECONDS: std::ops::Range<u64> = 300..600;
-/// The grace period after a watch's timeout. A watch that the server has not ended by then is dead.
-const WATCH_GRACE: Duration = Duration::from_secs(30);
 /// A watch that lasted this long is restarted without backoff.
 const MIN_HEALTHY_DURATION: Duration = Duration::from_secs(5);
-/// The set is relisted after this many consecutive watches without events.
+/// The set is relisted after this many consecutive watches without events or bookmarks. A server that was
+/// restored from a backup sends neither, and on an idle one, a relist is cheap.
 const MAX_EMPTY_WATCHES: u32 = 3;
 /// How often a watch checks whether a spike has ended.
 const SPIKE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -127,28 +123,17 @@ impl Reflector {
     }
 
     async fn watch(&mut self) -> Result<(), RequestError> {
-        let duration = rand::random_range(WATCH_SECONDS);
-        let seconds = duration.to_string();
-        let mut parameters =
-            vec![("watch", "1"), ("allowWatchBookmarks", "true"), ("timeoutSeconds", &seconds)];
-        match &self.version {
-            Some(version) => parameters.push(("resourceVersion", version)),
-            None => {
-                parameters.extend([("sendInitialEvents", "true"), ("resourceVersionMatch", "NotOlderThan")])
-            }
-        }
-        let response =
-            self.query.send(&self.api, self.kind.resource, parameters, "PartialObjectMetadata").await?;
-        let duration = Duration::from_secs(duration);
-        let lines = Lines::new(response.into_body(), duration + WATCH_GRACE);
+        let stream =
+            WatchStream::open(&self.api, &self.query, self.kind.resource, self.version.as_deref()).await?;
         if self.version.is_some() {
             self.clear_failure();
-            return self.process_watch(lines, duration).await;
+            return self.process_watch(stream, &mut None).await;
         }
 
         self.admission.begin_list();
-        let result = self.process_watch(lines, duration).await;
-        if self.version.is_none() && !result.as_ref().is_err_and(is_memory_shortage) {
+        let mut initial_set = Some(ObjectMap::default());
+        let result = self.process_watch(stream, &mut initial_set).await;
+        if initial_set.is_some() && !result.as_ref().is_err_and(is_memory_shortage) {
             // A proxy ended the stream, or the server does not support it. A retry would fail too, so use a
             // list request, as client-go does.
             self.use_pagination = true;
@@ -158,11 +143,13 @@ impl Reflector {
         result
     }
 
-    /// Processes the events of a watch until it ends.
-    async fn process_watch(&mut self, mut lines: Lines, duration: Duration) -> Result<(), RequestError> {
-        // Collects the initial set until it is complete.
-        let mut initial_set = self.version.is_none().then(ObjectMap::default);
-        let started = Instant::now();
+    /// Processes the events of a watch until it ends. `initial_set` collects a streaming list until it is
+    /// complete.
+    async fn process_watch(
+        &mut self,
+        mut stream: WatchStream,
+        initial_set: &mut Option<ObjectMap>,
+    ) -> Result<(), RequestError> {
         let mut has_events = false;
         let error = loop {
             let is_listed = initial_set.is_none();
@@ -173,30 +160,25 @@ impl Reflector {
 
             // No event follows the last deletion of a spike.
             let next = if is_listed && self.admission.may_need_relist() {
-                let Ok(next) = timeout_at(self.next_spike_check, lines.next()).await else { continue };
+                let Ok(next) = timeout_at(self.next_spike_check, stream.next()).await else { continue };
                 next
             } else {
-                lines.next().await
+                stream.next().await
             };
 
             match next {
                 Ok(line) => {
                     has_events = true;
-                    if let Err(error) = self.process_event(&line, &mut initial_set) {
+                    if let Err(error) = self.process_event(&line, initial_set) {
                         break error;
                     }
                 }
-                Err(StreamEnd::TooLong) => {
-                    break RequestError::new("a watch event exceeds the maximum object size");
-                }
+                Err(WatchEnd::Failed(error)) => break error,
                 Err(end) => {
-                    let closed_by_server = u32::from(matches!(end, StreamEnd::Closed));
-                    self.empty_watches = if has_events { 0 } else { self.empty_watches + closed_by_server };
-                    // An active server sends bookmarks at least every minute. On an idle one, a relist is
-                    // cheap.
-                    if !has_events
-                        && (started.elapsed() >= duration / 2 || self.empty_watches >= MAX_EMPTY_WATCHES)
-                    {
+                    let is_completed = u32::from(matches!(end, WatchEnd::Completed));
+                    self.empty_watches = if has_events { 0 } else { self.empty_watches + is_completed };
+                    if self.empty_watches >= MAX_EMPTY_WATCHES {
+                        self.empty_watches = 0;
                         self.version = None;
                     }
                     return Ok(());
@@ -248,12 +230,13 @@ impl Reflector {
                 self.record_version(meta.version().into(), initial_set);
             }
             Event::Bookmark(meta) => {
+                let ends_list = meta.annotations.get("k8s.io/initial-events-end") == Some("true");
+                if initial_set.is_some() && !ends_list {
+                    return Err(RequestError::new(
+                        "the API server did not mark the end of the initial events",
+                    ));
+                }
                 if let Some(objects) = initial_set.take() {
-                    if meta.annotations.get("k8s.io/initial-events-end") != Some("true") {
-                        return Err(RequestError::new(
-                            "the API server did not mark the end of the initial events",
-                        ));
-                    }
                     self.publish(objects);
                 }
                 self.record_version(meta.version().into(), initial_set);

@@ -4,6 +4,7 @@
 
 mod access;
 mod changes;
+mod http2;
 mod pod_churn;
 mod targets;
 mod watches;

@@ -12,6 +12,7 @@ use testkit::kubernetes::{ApiError, ApiServer};
 use testkit::server::{Server, build_response};
 use testkit::until;
 
+use crate::http2::TlsProxy;
 use crate::{access, pod, view};
 
 /// Returns the names and labels of the pods in a view.
@@ -268,7 +269,8 @@ async fn invalid_selector_does_not_affect_other_watches() {
     );
 }
 
-/// After any sequence of events and faults, the view converges to the server's objects.
+/// After any sequence of events and faults, the view converges to the server's objects, over HTTP/1.1 and
+/// over HTTP/2.
 #[tokio::test]
 async fn view_converges_after_random_events_and_faults() {
     let run_schedule = |seed: u64| async move {
@@ -279,7 +281,8 @@ async fn view_converges_after_random_events_and_faults() {
             faults.expired_as_http_status = seed.is_multiple_of(2);
             faults.bookmark_interval = Duration::from_millis(20);
         });
-        let view = view::<Pod>(&server);
+        let access = if seed < 24 { access(&server) } else { TlsProxy::for_server(&server).await.access };
+        let view = Watches::shared().view::<Pod>(&access, Query::default());
         let mut expected = BTreeMap::new();
         for step in 0..60 {
             let name = format!("p{}", rng.random_range(0..8));
@@ -299,7 +302,7 @@ async fn view_converges_after_random_events_and_faults() {
         until(&format!("convergence with seed {seed}"), || view.is_complete() && pods_in(&view) == expected)
             .await;
     };
-    futures_util::future::join_all((0..24).map(run_schedule)).await;
+    futures_util::future::join_all((0..48).map(run_schedule)).await;
 }
 
 /// Responds to a streaming list with `stream_response`, to a list request with one pod, and ends other

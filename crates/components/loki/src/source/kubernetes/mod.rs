@@ -181,7 +181,7 @@ impl ContainerLog {
     async fn request(&self, parameters: &[(&str, &str)]) -> Result<RunStream, RequestError> {
         let path = ["api", "v1", "namespaces", &self.namespace, "pods", &self.pod, "log"];
         let parameters = [&[("container", &*self.container), ("timestamps", "true")], parameters].concat();
-        let response = self.api.get(&path, &parameters, "*/*").await?;
+        let response = self.api.get_log(&path, &parameters).await?;
         let lifetime = Duration::from_secs(rand::random_range(STREAM_LIFETIME_SECS));
         let lines = Lines::new(response.into_body(), lifetime).split_at(MAX_LINE);
         Ok(RunStream::new(lines, self.split_lines.clone()))
