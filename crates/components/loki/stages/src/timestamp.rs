@@ -56,8 +56,9 @@ pub struct Timestamp {
     pub format: String,
     /// Formats to try in order if `format` does not match.
     pub fallback_formats: Vec<String>,
-    /// IANA time zone for timestamps without an offset, such as `Europe/Berlin`, or `Local`. Defaults to UTC.
-    /// Applies only to custom Go layouts.
+    /// IANA time zone for timestamps without an offset, such as `Europe/Berlin`, or `Local`. Applies only
+    /// to custom Go layouts. Without it, a zone abbreviation such as `CET` is looked up in the host's time zone,
+    /// and other timestamps are in UTC.
     pub location: Option<String>,
     /// Action if the timestamp is missing or cannot be parsed: `fudge` uses the previous line's timestamp
     /// plus one nanosecond, `skip` keeps the existing timestamp.
@@ -77,7 +78,7 @@ impl Timestamp {
     /// Returns a warning if a format contains no time elements and so cannot parse a timestamp.
     pub(super) fn lint(&self) -> Option<String> {
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
-        let suspicious = formats.into_iter().find(|format| match Format::new(format, &TimeZone::UTC) {
+        let suspicious = formats.into_iter().find(|format| match Format::new(format, None) {
             Format::Layout(layout, _) => layout.is_literal(),
             Format::Unix | Format::EpochUnits(_) => false,
         })?;
@@ -92,16 +93,17 @@ impl Timestamp {
             return Err("source and format must not be empty".to_owned());
         }
         let zone = match self.location.as_deref() {
-            None | Some("" | "UTC") => TimeZone::UTC,
-            Some("Local") => TimeZone::system(), // as in Go's `time.LoadLocation`
-            Some(name) => TimeZone::get(name).map_err(|_| {
+            None => None,
+            Some("" | "UTC") => Some(TimeZone::UTC),
+            Some("Local") => Some(TimeZone::system()), // as in Go's `time.LoadLocation`
+            Some(name) => Some(TimeZone::get(name).map_err(|_| {
                 format!("unknown time zone {name:?} in location; expected a name such as Europe/Berlin")
-            })?,
+            })?),
         };
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
         Ok(TimestampStage {
             source: self.source.clone(),
-            formats: formats.map(|format| Format::new(format, &zone)).collect(),
+            formats: formats.map(|format| Format::new(format, zone.as_ref())).collect(),
             on_failure: self.action_on_failure,
             on_duplicate: self.action_on_duplicate_timestamp,
             last_by_stream: Mutex::default(),
@@ -117,12 +119,21 @@ enum Format {
     Unix,
     /// An integer since the epoch, in units of this many nanoseconds.
     EpochUnits(i64),
-    Layout(Layout, TimeZone),
+    Layout(Layout, Location),
+}
+
+/// The time zone of timestamps without an offset.
+enum Location {
+    /// The configured zone, as in Go's `time.ParseInLocation`.
+    Configured(TimeZone),
+    /// UTC, unless the timestamp has an abbreviation of this zone of the host, as in Go's `time.Parse`.
+    Host(TimeZone),
 }
 
 impl Format {
     /// Accepts the layout names of Go's `time` package, Promtail's names for Unix times, or a custom layout.
-    fn new(format: &str, zone: &TimeZone) -> Self {
+    fn new(format: &str, zone: Option<&TimeZone>) -> Self {
+        let host = || Location::Host(TimeZone::system());
         let builtin = match format {
             "Unix" => return Self::Unix,
             "UnixMs" => return Self::EpochUnits(1_000_000),
@@ -137,22 +148,27 @@ impl Format {
             "RFC1123" => "Mon, 02 Jan 2006 15:04:05 MST",
             "RFC1123Z" => "Mon, 02 Jan 2006 15:04:05 -0700",
             "RFC3339" | "RFC3339Nano" => "2006-01-02T15:04:05Z07:00",
-            custom => return Self::Layout(Layout::new(custom), zone.clone()),
+            custom => {
+                return Self::Layout(
+                    Layout::new(custom),
+                    zone.cloned().map_or_else(host, Location::Configured),
+                );
+            }
         };
-        Self::Layout(Layout::new(builtin), TimeZone::UTC)
+        Self::Layout(Layout::new(builtin), host())
     }
 
     fn parse(&self, text: &str) -> Option<i64> {
         match self {
             Self::Unix => parse_unix(text),
             Self::EpochUnits(nanos) => text.parse::<i64>().ok()?.checked_mul(*nanos),
-            Self::Layout(layout, zone) => parse_layout(layout, text, zone, now()),
+            Self::Layout(layout, location) => parse_layout(layout, text, location, now()),
         }
     }
 }
 
 /// Parses `text` into nanoseconds since the epoch. If the layout has no year, it is inferred from `now`.
-fn parse_layout(layout: &Layout, text: &str, zone: &TimeZone, now: i64) -> Option<i64> {
+fn parse_layout(layout: &Layout, text: &str, location: &Location, now: i64) -> Option<i64> {
     let mut fields = layout.parse(text)?;
 
     if fields.year.is_none() {
@@ -175,6 +191,10 @@ fn parse_layout(layout: &Layout, text: &str, zone: &TimeZone, now: i64) -> Optio
         }
     }
 
+    let zone = match location {
+        Location::Host(_) if fields.abbreviation.is_none() => &TimeZone::UTC,
+        Location::Host(zone) | Location::Configured(zone) => zone,
+    };
     fields.instant(zone)?.as_nanosecond().try_into().ok()
 }
 
@@ -351,8 +371,30 @@ mod tests {
             ("2027-03-01", "Jan 2", "Feb 29", "2027-03-01"),
             ("2028-03-01", "Jan 2", "Feb 29", "2028-02-29"),
         ] {
-            let parsed = parse_layout(&Layout::new(layout), text, &TimeZone::UTC, nanos(today));
+            let parsed =
+                parse_layout(&Layout::new(layout), text, &Location::Host(TimeZone::UTC), nanos(today));
             assert_eq!(parsed, Some(nanos(expected)), "{text} on {today}");
+        }
+    }
+
+    #[test]
+    fn host_zone_applies_only_to_its_abbreviations() {
+        const POSTGRES: &str = "2006-01-02 15:04:05.000 MST";
+        let berlin = Location::Host(TimeZone::get("Europe/Berlin").unwrap());
+        let now = rfc3339("2026-08-01T00:00:00Z").unwrap();
+
+        for (layout, text, expected) in [
+            (POSTGRES, "2026-12-01 10:00:00.000 CET", "2026-12-01T09:00:00Z"),
+            (POSTGRES, "2026-07-01 10:00:00.000 CEST", "2026-07-01T08:00:00Z"),
+            (POSTGRES, "2026-10-25 02:30:00.000 CEST", "2026-10-25T00:30:00Z"),
+            (POSTGRES, "2026-10-25 02:30:00.000 CET", "2026-10-25T01:30:00Z"),
+            (POSTGRES, "2026-07-01 10:00:00.000 UTC", "2026-07-01T10:00:00Z"),
+            (POSTGRES, "2026-07-01 10:00:00.000 PDT", "2026-07-01T10:00:00Z"),
+            ("Jan 2 15:04 MST", "Jul 1 10:00 CEST", "2026-07-01T08:00:00Z"),
+            ("2006-01-02 15:04 -0700 MST", "2026-07-01 10:00 +0500 CEST", "2026-07-01T05:00:00Z"),
+            ("2006-01-02 15:04", "2026-07-01 10:00", "2026-07-01T10:00:00Z"),
+        ] {
+            assert_eq!(parse_layout(&Layout::new(layout), text, &berlin, now), rfc3339(expected), "{text}");
         }
     }
 
