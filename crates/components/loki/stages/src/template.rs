@@ -346,6 +346,26 @@ mod tests {
     }
 
     #[test]
+    fn index_of_a_missing_key_is_empty_in_a_map_of_strings() {
+        for (template, expected) in [
+            ("<{{ index (split `/` .Value) `_1` }}>", "<>"),
+            (
+                "{{ $parts := splitn `a` 2 .Value }}<{{ index $parts `_2` | upper }}{{ index $parts `_1` }}>",
+                "<rn>",
+            ),
+            ("{{ eq (index (split `/` .Value) `_1`) `` }}", "true"),
+            ("{{ index (dict `a` `b`) `c` }}", "<no value>"),
+            ("{{ index . `none` }}", "<no value>"),
+            ("{{ index (fromJson `{\"a\": [1, 2]}`) `a` 1 }}", "2"),
+        ] {
+            assert_eq!(render(template, "Warn x"), expected, "{template}");
+        }
+
+        let stage = "stage.replace {\nexpression = \"(x)\"\nreplace = \"<{{ index . `none` }}>\"\n}";
+        assert_eq!(run(stage, &["x"]).lines(), ["<>"]);
+    }
+
+    #[test]
     fn missing_value_does_not_prevent_redaction() {
         for template in ["***{{ .none | ToLower }}", "***{{ regexReplaceAll \"a\" .none \"b\" }}"] {
             let stages = format!(

@@ -81,7 +81,27 @@ pub(super) const FUNCTIONS: &[Function] = &[
     (&["merge", "mustMerge"], &[Any], |a| merge_all(a, ExistingValue::Keep)),
     (&["mergeOverwrite", "mustMergeOverwrite"], &[Any], |a| merge_all(a, ExistingValue::Overwrite)),
     (&["dig"], &[Any], dig),
+    (&["index"], &[Any], index),
 ];
+
+/// Go's `index`. A missing key yields the zero value of the map's type.
+fn index(a: &Arguments<'_>) -> Outcome {
+    a.rest(1).iter().try_fold(a.value(0), |collection, key| {
+        let item = collection.index(key)?;
+        let is_missing_string = item == Value::Nil && is_string_map(&collection, a);
+
+        Ok(if is_missing_string { string("") } else { item })
+    })
+}
+
+/// Whether a value is a `map[string]string` in Alloy: the result of `split` or `splitn`, or the data of
+/// `stage.replace`. The template engine has only one type of map, so they are recognized by their keys.
+fn is_string_map(value: &Value, a: &Arguments<'_>) -> bool {
+    let Value::Map(fields) = value else { return false };
+    let is_split = fields.contains_key("_0") && fields.keys().all(|key| key.starts_with('_'));
+
+    is_split || !a.is_strict && fields.contains_key("Value")
+}
 
 /// What happens to the keys that the arguments list.
 #[derive(Clone, Copy, PartialEq, Eq)]

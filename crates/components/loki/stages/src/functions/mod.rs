@@ -81,7 +81,7 @@ pub(super) fn functions(missing: MissingArgument) -> FuncMap {
 }
 
 /// Go's built-in functions that `gotmpl` provides (<https://pkg.go.dev/text/template#hdr-Functions>).
-const BUILTINS: &[&str] = &["and", "call", "eq", "ge", "gt", "index", "le", "len", "lt", "ne", "not", "or"];
+const BUILTINS: &[&str] = &["and", "call", "eq", "ge", "gt", "le", "len", "lt", "ne", "not", "or"];
 
 /// Checks that a function exists. Go's parser rejects undefined functions, but `gotmpl` does not.
 fn check_function(name: &str) -> Result<(), String> {
