@@ -20,7 +20,7 @@ pub(super) struct ParseError {
 /// Returns the families that have samples, in the order in which they appear.
 pub(super) fn parse(text: &str) -> Result<Vec<Family>, ParseError> {
     let mut families = Families::default();
-    for (number, line) in text.split('\n').enumerate() {
+    for (number, line) in text.lines().enumerate() {
         let rest = trim_blanks(line);
         let result = match rest.strip_prefix('#') {
             Some(comment) => families.parse_comment(trim_blanks(comment)),

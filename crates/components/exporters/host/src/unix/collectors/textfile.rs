@@ -84,13 +84,14 @@ fn read(path: &Path) -> Result<(Vec<Family>, f64), String> {
         return Err(format!("the file is larger than {MAX_BYTES} bytes"));
     }
     let bytes = fs::read(path).map_err(|error| error.to_string())?;
-    // As in node_exporter, comments and help texts may use any encoding, but samples must be UTF-8.
+    let (text, _, has_invalid_bytes) = encoding_rs::UTF_8.decode(&bytes);
+    // As in node_exporter, comments and help texts may use any encoding, but samples must be valid text.
     let is_invalid =
-        |line: &[u8]| !line.trim_ascii_start().starts_with(b"#") && std::str::from_utf8(line).is_err();
-    if let Some(index) = bytes.split(|byte| *byte == b'\n').position(is_invalid) {
+        |line: &str| !line.trim_start().starts_with('#') && line.contains(char::REPLACEMENT_CHARACTER);
+    if has_invalid_bytes && let Some(index) = text.lines().position(is_invalid) {
         return Err(format!("line {}: invalid UTF-8", index + 1));
     }
-    let families = parse(&String::from_utf8_lossy(&bytes))?;
+    let families = parse(&text)?;
     if families.iter().flat_map(|family| &family.metrics).any(|metric| metric.timestamp.is_some()) {
         return Err("timestamps are not supported".to_owned());
     }
@@ -141,6 +142,27 @@ mod tests {
                 && !text.contains("other")
         );
         assert_eq!(text.matches("node_textfile_mtime_seconds{").count(), 2);
+    }
+
+    #[test]
+    fn byte_order_mark_and_crlf_do_not_change_the_metrics() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("a.prom");
+        let metrics = |content: &[u8]| {
+            fs::write(&path, content).unwrap();
+            text(&read(&path).unwrap().0)
+        };
+
+        for clean in ["# HELP ok Café.\n# TYPE ok gauge\n\nok{db=\"é\"} 1\n", "ok 1\n"] {
+            let crlf = clean.replace('\n', "\r\n");
+            let marked = format!("\u{feff}{crlf}");
+            let utf16 = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            for content in
+                [crlf.into_bytes(), format!("\u{feff}{clean}").into_bytes(), marked.into_bytes(), utf16]
+            {
+                assert_eq!(metrics(&content), metrics(clean.as_bytes()), "{content:?}");
+            }
+        }
     }
 
     #[test]
