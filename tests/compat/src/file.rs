@@ -17,6 +17,7 @@ struct Document {
     defaults: Map<String, Value>,
     cases: Vec<Map<String, Value>>,
     differences: Vec<KnownDifference>,
+    depend_on_time_zone: Vec<String>,
 }
 
 /// A deliberate difference from the reference.
@@ -77,6 +78,8 @@ pub struct CaseFile {
     pub(crate) root: PathBuf,
     pub(crate) cases: Vec<Template>,
     pub(crate) differences: Vec<KnownDifference>,
+    /// The names of the cases whose output depends on the host's time zone.
+    pub(crate) depend_on_time_zone: Vec<String>,
     pub(crate) recordings: Vec<Recording>,
 }
 
@@ -106,7 +109,7 @@ impl CaseFile {
     pub fn load(root: &Path, id: &str) -> Result<Self> {
         let path = root.join(format!("cases/{id}.yaml"));
         let document = syntax::from_yaml(&std::fs::read_to_string(&path)?).map_err(anyhow::Error::msg)?;
-        let Document { defaults, cases, differences } = document.unwrap_or_default();
+        let Document { defaults, cases, differences, depend_on_time_zone } = document.unwrap_or_default();
         let directory = path.parent().unwrap_or(root);
         let cases =
             cases.into_iter().map(|case| template(&defaults, case, directory)).collect::<Result<Vec<_>>>()?;
@@ -117,8 +120,14 @@ impl CaseFile {
                 case.name
             );
         }
-        let mut file =
-            Self { id: id.to_owned(), root: root.to_owned(), cases, differences, recordings: Vec::new() };
+        let mut file = Self {
+            id: id.to_owned(),
+            root: root.to_owned(),
+            cases,
+            differences,
+            depend_on_time_zone,
+            recordings: Vec::new(),
+        };
         file.recordings = recording::read(&file.recording_path())?;
         Ok(file)
     }

@@ -76,8 +76,15 @@ impl Recorder {
         };
         let Some(agent) = reference else { return Ok(Vec::new()) };
 
-        let run =
-            Run { root: &file.root, template, variation: None, agent, expected: None, timeout_factor: 1 };
+        let run = Run {
+            root: &file.root,
+            template,
+            variation: None,
+            agent,
+            expected: None,
+            timeout_factor: 1,
+            time_zone: crate::run::RECORDING_ZONE,
+        };
         let base = self.output(run).await?;
         if base.has_exited() || base.records.keys().all(|record| record.kind == "response") {
             let log: Vec<_> =

@@ -8,11 +8,14 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 
 use crate::file::{CaseFile, Filter};
 use crate::recording::Recording;
+use crate::run::RECORDING_ZONE;
 use crate::run::{Agent, Output, Run};
 use crate::server::Unavailable;
 
 /// The number of examples for each difference of a failed case.
 const EXAMPLES: usize = 12;
+/// The time zone in which written cases are replayed. It has daylight saving time.
+const OTHER_ZONE: &str = "Europe/Berlin";
 
 /// Replays cases.
 #[derive(Debug)]
@@ -52,8 +55,8 @@ impl Replay<'_> {
             return Ok(Verdict::Failed(format!("the case is new or has changed; {remedy}")));
         };
 
-        match self.output(file, recording).await {
-            Ok(output) => Ok(verdict(file, recording, &output)),
+        match self.verify(file, recording).await {
+            Ok(verdict) => Ok(verdict),
             Err(error) => Ok(Verdict::ServerUnavailable(error.downcast::<Unavailable>()?.0)),
         }
     }
@@ -101,8 +104,10 @@ impl Replay<'_> {
 
             let mut accepted = None;
             if file.differences.iter().any(|difference| difference.covers(&name)) {
-                let output =
-                    self.output(file, recording).await.with_context(|| format!("{}/{name}", file.id))?;
+                let output = self
+                    .output(file, recording, RECORDING_ZONE)
+                    .await
+                    .with_context(|| format!("{}/{name}", file.id))?;
                 accepted = Some(output.records).filter(|records| *records != recording.output);
             }
 
@@ -116,7 +121,28 @@ impl Replay<'_> {
         Ok(())
     }
 
-    async fn output(&self, file: &CaseFile, recording: &Recording) -> Result<Output> {
+    /// Replays a recording. A written case runs in another time zone than the reference did, which must change
+    /// its output only if the file lists it under `depend_on_time_zone`.
+    async fn verify(&self, file: &CaseFile, recording: &Recording) -> Result<Verdict> {
+        let is_written = recording.variation.is_none();
+        let depends_on_zone = is_written && file.depend_on_time_zone.contains(&recording.case);
+
+        if depends_on_zone {
+            // This run always waits for the timeout.
+            let output = Self { timeout_factor: 1, ..*self }.output(file, recording, OTHER_ZONE).await?;
+            if output.records == *recording.expected() {
+                return Ok(Verdict::Failed(format!("the time zone {OTHER_ZONE} does not change the output")));
+            }
+        }
+
+        let time_zone = if is_written && !depends_on_zone { OTHER_ZONE } else { RECORDING_ZONE };
+        Ok(match verdict(file, recording, &self.output(file, recording, time_zone).await?) {
+            Verdict::Failed(description) => Verdict::Failed(format!("with TZ={time_zone}: {description}")),
+            verdict => verdict,
+        })
+    }
+
+    async fn output(&self, file: &CaseFile, recording: &Recording, time_zone: &str) -> Result<Output> {
         let run = Run {
             root: &file.root,
             template: file.case(&recording.case).context("the case has been deleted")?,
@@ -124,6 +150,7 @@ impl Replay<'_> {
             agent: Agent::Collector(self.collector),
             expected: Some(recording.expected()),
             timeout_factor: self.timeout_factor,
+            time_zone,
         };
         run.output().await
     }

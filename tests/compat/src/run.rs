@@ -26,6 +26,9 @@ const CONFIRMATION: Duration = Duration::from_millis(200);
 /// Ends a case whose output never stops changing.
 const OUTPUT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// The time zone of the reference when it is recorded.
+pub const RECORDING_ZONE: &str = "UTC";
+
 /// The program that runs a case.
 #[derive(Clone, Copy, Debug)]
 pub enum Agent<'a> {
@@ -58,6 +61,8 @@ pub struct Run<'a> {
     pub expected: Option<&'a Counts>,
     /// Multiplies the time to wait for more output.
     pub timeout_factor: u32,
+    /// The agent's time zone, unless the case sets `TZ`.
+    pub time_zone: &'a str,
 }
 
 /// The result of a run.
@@ -163,7 +168,12 @@ impl Run<'_> {
     fn spawn(&self, case: &Case, directory: &Path, address: SocketAddr) -> Result<Process> {
         let mut command = Command::new(self.agent.program());
         // Proxy variables and credentials of the developer's machine must not affect a case.
-        command.env_clear().env("HOME", directory).env("TZ", "UTC").envs(&case.env).current_dir(directory);
+        command
+            .env_clear()
+            .env("HOME", directory)
+            .env("TZ", self.time_zone)
+            .envs(&case.env)
+            .current_dir(directory);
         if let (Agent::Otelcol(_), Some(config)) = (self.agent, &case.otelcol) {
             std::fs::write(directory.join("otelcol.yaml"), config)?;
             command.arg("--config=otelcol.yaml");

@@ -647,3 +647,4 @@ differences:
   - summary: '`stage.timestamp` applies the offset in `GMT+3` and `UTC+0200`. Alloy ignores it.'
     reason: The timestamp is otherwise wrong by that offset.
     cases: [offset-after-zone]
+depend_on_time_zone: [named]

@@ -1192,3 +1192,4 @@ differences:
   - summary: "Bucket counts are a list for `IsList` and can be copied to an attribute. In Alloy, `IsList` is false and the attribute has no value."
     reason: "The attribute keeps the counts."
     cases: [read-datapoint]
+depend_on_time_zone: [write-span]

@@ -208,3 +208,4 @@ differences:
   - summary: "`Time` reads `14:00:05 GMT+3` as 14:00:05 at +03:00. Alloy reads it as 17:00:05 at +03:00."
     reason: "The text is a local time. Go's parser treats it as UTC, so its result is off by the offset."
     cases: [parse]
+depend_on_time_zone: [parse]
