@@ -115,14 +115,27 @@ fn list_journal_files(
         Err(error) => return problems.extend(describe_problem(directory, &error)),
     };
     for entry in entries.flatten() {
-        let (Ok(kind), path, name) = (entry.file_type(), entry.path(), entry.file_name()) else { continue };
-        let is_machine = name.len() == 32 && name.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit);
-        if kind.is_dir() && level == DirectoryLevel::Top && is_machine {
-            list_journal_files(&path, DirectoryLevel::Machine, paths, problems);
-        } else if kind.is_file()
-            && (is_unclean(&path) || path.extension().is_some_and(|extension| extension == "journal"))
-        {
-            paths.push(path);
+        let (path, name) = (entry.path(), entry.file_name());
+        let is_machine = level == DirectoryLevel::Top
+            && name.len() == 32
+            && name.as_encoded_bytes().iter().all(u8::is_ascii_hexdigit);
+        let is_journal =
+            is_unclean(&path) || path.extension().is_some_and(|extension| extension == "journal");
+
+        // Symbolic links are followed. `systemd-nspawn --link-journal` creates one for a container's directory.
+        let kind = match entry.file_type() {
+            Ok(kind) if kind.is_symlink() && (is_machine || is_journal) => {
+                fs::metadata(&path).map(|target| target.file_type())
+            }
+            kind => kind,
+        };
+        match kind {
+            Ok(kind) if kind.is_dir() && is_machine => {
+                list_journal_files(&path, DirectoryLevel::Machine, paths, problems);
+            }
+            Ok(kind) if kind.is_file() && is_journal => paths.push(path),
+            Ok(_) => {}
+            Err(error) => problems.extend(describe_problem(&path, &error)),
         }
     }
 }

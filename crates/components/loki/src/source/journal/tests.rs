@@ -155,6 +155,26 @@ async fn open(directory: &Path, from: &Cursor) -> <JournalLog as RemoteLog>::Ope
     log(directory, "").open(from).await.unwrap().unwrap()
 }
 
+#[cfg(unix)]
+#[tokio::test]
+async fn linked_directories_and_files_are_read_once() {
+    let [directory, machine, other] = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let link = |target: &Path, name: &str| std::os::unix::fs::symlink(target, directory.path().join(name));
+    let mut guest = Fixture::new(1);
+    guest.add(-2, "guest").write(machine.path(), "system.journal");
+    Fixture::new(2).add(-1, "linked file").write(other.path(), "system.journal");
+    link(machine.path(), &"a".repeat(32)).unwrap();
+    link(machine.path(), &"b".repeat(32)).unwrap();
+    link(&other.path().join("missing"), &"c".repeat(32)).unwrap();
+    link(&other.path().join("system.journal"), "other.journal").unwrap();
+
+    let mut running = open(directory.path(), &Cursor::default()).await;
+    assert_eq!(messages(&mut running, 2).await.0, ["guest", "linked file"]);
+
+    guest.add(0, "later").write(machine.path(), "system.journal");
+    assert_eq!(messages(&mut running, 1).await.0, ["later"]);
+}
+
 #[tokio::test]
 async fn an_entry_from_the_future_does_not_hide_later_entries() {
     let directory = tempfile::tempdir().unwrap();
