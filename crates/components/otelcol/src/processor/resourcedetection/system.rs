@@ -28,7 +28,9 @@ pub(super) fn parse_env_attributes(text: &str) -> Result<DetectedAttributes, Str
 /// Detects the attributes of the operating system and hardware.
 pub(super) fn detect_system(settings: &System) -> DetectedAttributes {
     let is_enabled = |name: &str| settings.resource_attributes.is_enabled(name);
-    let release = read_to_string("/etc/os-release").unwrap_or_default();
+    let release = read_to_string("/etc/os-release")
+        .or_else(|_| read_to_string("/usr/lib/os-release"))
+        .unwrap_or_default();
     let cpu_info = read_to_string("/proc/cpuinfo").unwrap_or_default();
     let release_field = |name: &str| field(&release, name, '=');
     let cpu_field = |name: &str| field(&cpu_info, name, ':');
@@ -45,7 +47,7 @@ pub(super) fn detect_system(settings: &System) -> DetectedAttributes {
         ("os.name", release_field("NAME")),
         ("os.version", release_field("VERSION_ID")),
         ("os.build.id", read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default()),
-        ("os.description", release_field("PRETTY_NAME")),
+        ("os.description", uname().map(|uname| os_description(&release, &uname)).unwrap_or_default()),
         ("host.cpu.vendor.id", cpu_field("vendor_id")),
         ("host.cpu.family", cpu_field("cpu family")),
         ("host.cpu.model.id", cpu_field("model")),
@@ -70,6 +72,29 @@ pub(super) fn detect_system(settings: &System) -> DetectedAttributes {
         }
     }
     detected
+}
+
+/// Returns the output of `uname -snrvm`.
+fn uname() -> Option<String> {
+    let mut text = String::new();
+    for name in ["ostype", "hostname", "osrelease", "version"] {
+        text += read_to_string(format!("/proc/sys/kernel/{name}")).ok()?.trim_end();
+        text.push(' ');
+    }
+
+    Some(text + std::env::consts::ARCH)
+}
+
+/// Describes the distribution and the kernel as OpenTelemetry's Go SDK does. `release` is the content of
+/// os-release(5).
+fn os_description(release: &str, uname: &str) -> String {
+    let value = |name: &str| Some(field(release, name, '=')).filter(|value| !value.is_empty());
+
+    match (value("NAME"), value("VERSION").or_else(|| value("VERSION_ID")), value("PRETTY_NAME")) {
+        (Some(name), Some(version), _) => format!("{name} {version} ({uname})"),
+        (_, _, Some(name)) => format!("{name} ({uname})"),
+        _ => uname.to_owned(),
+    }
 }
 
 /// Returns the value of the first line of the form `name : value` or `name="value"`.
@@ -140,6 +165,29 @@ fn mac_addresses() -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn os_description_has_the_distribution_and_the_kernel() {
+        for (release, expected) in [
+            (
+                "PRETTY_NAME=P\nNAME=\"Ubuntu\"\nVERSION_ID=24\nVERSION=\"24 (Noble)\"",
+                "Ubuntu 24 (Noble) (Linux)",
+            ),
+            ("PRETTY_NAME=P\nNAME=Alpine\nVERSION_ID=3.22", "Alpine 3.22 (Linux)"),
+            ("PRETTY_NAME=\"Arch Linux\"\nNAME=Arch", "Arch Linux (Linux)"),
+            ("", "Linux"),
+        ] {
+            assert_eq!(os_description(release, "Linux"), expected);
+        }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn kernel_is_described_as_by_uname() {
+        let output = std::process::Command::new("uname").arg("-snrvm").output().unwrap();
+
+        assert_eq!(uname().unwrap(), String::from_utf8(output.stdout).unwrap().trim_end());
+    }
 
     #[test]
     fn env_attributes_are_parsed_like_the_sdks() {
