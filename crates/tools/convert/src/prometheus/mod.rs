@@ -175,6 +175,7 @@ impl Jobs<'_> {
 
         rules::warn_about_integer_bounds(&job, report);
         let target_rules = rules::take_target_rules(&mut job);
+        omit_open_metrics_2(&mut job, report);
         self.apply_source_defaults(&mut job);
 
         let mut target_lists = discoveries(&mut job, &label, &mut blocks.discoveries, report);
@@ -225,6 +226,20 @@ impl Jobs<'_> {
         if !protocols.is_empty() && lacks_protobuf {
             drop(job.take("scrape_native_histograms"));
         }
+    }
+}
+
+/// Removes OpenMetrics 2.0, which `prometheus.scrape` cannot parse, from a job that has another protocol.
+fn omit_open_metrics_2(job: &mut Section, report: &mut Report) {
+    let (omitted, kept): (Vec<Node>, Vec<Node>) = (job.items("scrape_protocols").into_iter())
+        .partition(|node| node.clone().text().is_some_and(|name| name == "OpenMetricsText2.0.0"));
+
+    if let Some(node) = omitted.first().filter(|_| !kept.is_empty()) {
+        let message = "scrape_protocols: OpenMetricsText2.0.0 is not supported and is omitted, so targets use \
+                       one of the other protocols";
+        report.warn_at(node.line, message);
+        drop(job.take("scrape_protocols"));
+        job.put("scrape_protocols", Value::List(kept));
     }
 }
 

@@ -29,6 +29,20 @@ fn job_has_the_defaults_of_prometheus_3() {
 }
 
 #[test]
+fn open_metrics_2_is_omitted_if_another_protocol_remains() {
+    let protocols = "scrape_protocols: [OpenMetricsText2.0.0, OpenMetricsText1.0.0]";
+
+    for (global, settings) in [(protocols, ""), ("", protocols)] {
+        let file =
+            format!("global: {{{global}}}\nscrape_configs: [{{job_name: k, {settings}}}]\n{REMOTE_WRITE}");
+        let (text, report) = converted(Format::Prometheus, &file);
+
+        assert_contains_all(&text, &["scrape_protocols = [\"OpenMetricsText1.0.0\"]"]);
+        assert!(matches!(&report[..], [line] if line.starts_with("(Warning)")), "{report:?}");
+    }
+}
+
+#[test]
 fn metric_rules_become_part_of_the_scrape() {
     let text = job("", "sample_limit: 5, metric_relabel_configs: [{action: LabelDrop, regex: a}]");
 
