@@ -35,6 +35,11 @@ pub type Networks = BTreeMap<String, Option<Address>>;
 pub struct Container {
     /// The container ID.
     pub id: String,
+    /// The reference of the container's image.
+    pub image: String,
+    /// The ID of the container's image.
+    #[serde(rename = "ImageID")]
+    pub image_id: String,
     /// The container's names, each with a leading `/`.
     #[serde(deserialize_with = "nullable")]
     pub names: Vec<String>,
@@ -186,6 +191,8 @@ pub struct State {
     pub running: bool,
     /// The start time.
     pub started_at: String,
+    /// The end of the last run that has finished.
+    pub finished_at: String,
     /// The ID of the main process, or 0 if the container is not running.
     pub pid: u32,
     /// The result of the health check, if there is one.

@@ -120,6 +120,8 @@ impl Docker {
             let Some(name) = container.names.first() else { continue };
             let mut common = LabelsBuilder::default();
             common.set("__meta_docker_container_id", &container.id);
+            common.set("__meta_docker_container_image", &container.image);
+            common.set("__meta_docker_container_image_id", &container.image_id);
             common.set("__meta_docker_container_name", name);
             common.set("__meta_docker_container_network_mode", &container.host_config.network_mode);
             for (name, value) in &container.labels {
@@ -232,6 +234,19 @@ mod tests {
         );
         let addresses: Vec<_> = targets.iter().map(|target| target.get("__address__").unwrap()).collect();
         assert_eq!(addresses, ["172.18.0.2:80", "172.18.0.2:80", "localhost"]);
+    }
+
+    #[test]
+    fn targets_have_the_image_of_their_container() {
+        let container = json!({"Id": "a", "Names": ["/web"], "Image": "nginx:1", "ImageID": "sha256:ab",
+            "NetworkSettings": {"Networks": {"n": {"IPAddress": "172.18.0.2"}}}});
+        let arguments = syntax::decode_str("host = \"unix:///x\"", &syntax::Scope::new()).unwrap();
+
+        let targets =
+            Docker::new(arguments).unwrap().targets(&[serde_json::from_value(container).unwrap()], &[]);
+
+        assert_eq!(targets[0].get("__meta_docker_container_image"), Some("nginx:1"));
+        assert_eq!(targets[0].get("__meta_docker_container_image_id"), Some("sha256:ab"));
     }
 
     #[test]
