@@ -9,6 +9,7 @@ use axum::response::{IntoResponse, Response};
 use prometheus::proto::MetricFamily;
 use prometheus::{Encoder as _, GaugeVec, Opts, PullingGauge, Registry, TextEncoder};
 
+use crate::api::process_limits::ProcessLimits;
 use crate::{Api, run_on_data_runtime};
 
 /// The metrics that do not depend on the configuration.
@@ -37,6 +38,7 @@ impl Metrics {
             .set(1.0);
         registry.register(Box::new(build))?;
         registry.register(Box::new(process::Process::new()?))?;
+        registry.register(Box::new(ProcessLimits::new()?))?;
 
         let heap = PullingGauge::new(
             "collector_heap_bytes",

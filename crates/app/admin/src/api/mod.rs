@@ -29,6 +29,7 @@ pub(crate) mod peer_query;
 pub(crate) mod playground;
 pub(crate) mod pprof;
 pub(crate) mod problems;
+mod process_limits;
 pub(crate) mod rates;
 pub(crate) mod scale;
 pub(crate) mod selector;
