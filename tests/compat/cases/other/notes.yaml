@@ -145,7 +145,38 @@ differences:
     reason: "Otherwise, anyone who can create a monitor can read the collector's files. Alloy 1.19 has the same requirement."
   - summary: "`max_keepalive_time` in `prometheus.remote_write` has no default. Alloy's default is 8 hours."
     reason: "Long outages lose fewer samples."
+  - summary: "`convert` and `--config.format=prometheus` omit `OpenMetricsText2.0.0` from `scrape_protocols`, with a warning. It is an error as the only
+      protocol, or as the fallback."
+    reason: "The format is an experimental draft. Targets use one of the other listed protocols."
+  - summary: "`discovery.docker` adds `__meta_docker_container_image` and `__meta_docker_container_image_id`."
+    reason: "Prometheus 3.15 has them."
+  - summary: "The `textfile` collector and `prometheus.exporter.static` accept CRLF line endings, and `textfile` also a byte-order mark. Alloy rejects
+      such text."
+    reason: "Windows tools write it."
+  - summary: "An entry of `no_proxy` that has a slash but is not a CIDR range is an error. In the variable `NO_PROXY`, it causes a warning. Alloy ignores it."
+    reason: "The proxy would receive requests that were meant to bypass it."
+  # The collector's own metrics
+  - summary: "There are no metrics of Alloy's write-ahead logs: `prometheus_tsdb_wal_*`, `prometheus_wal_watcher_*`, `loki_write_wal_*`,
+      `loki_write_last_read_timestamp`, `prometheus_remote_write_data_replay_duration_seconds` and `prometheus_remote_write_wal_*`, except for
+      `samples_appended_total` and `storage_active_series`."
+    reason: "Disk queues replace these logs, and have their own [alerts](../operate/alerts.md). Samples that a receiver rejects as out of order count in
+      `prometheus_remote_storage_samples_failed_total`."
+  - summary: "There are no `go_*`, `alloy_labelstore_*`, `alloy_fanout_mapping_store_*`, `loki_relabel_cache_*` or `pyroscope_relabel_cache_*` metrics,
+      and no `alloy_prometheus_relabel_cache_ttl_evictions`."
+    reason: "They describe parts of Alloy's implementation that the collector does not have."
+  - summary: "There are no `otelcol_process_*` metrics."
+    reason: "The `process_*` metrics describe the same process."
+  - summary: "These metrics are missing: `net_conntrack_*`, `otelcol_grafanacloud_*`, `otelcol_processor_accepted_*`, `otelcol_processor_groupbyattrs_*`,
+      `otelcol_exporter_loki_entries_failed`, `faro_receiver_exporter_errors_total`, `pyroscope_write_latency`, and the durations of Consul requests."
+    reason: "They are not implemented. Component health and the `collector_*` metrics report the failures."
+    open: true
   # Logs
+  - summary: "`loki.source.file` does not read a file again after a rename, and reads a file once if several targets with the same labels link to it.
+      Alloy reads it from the start under each path."
+    reason: "No line is sent twice. Lines get the new path, and among links the shortest path that is not a symbolic link."
+  - summary: "Invalid UTF-8 in files, container logs and the journal becomes U+FFFD. Alloy sends the bytes unchanged."
+    reason: "Loki's and OTLP's protocols define a line as a UTF-8 string, and an OTLP receiver can reject the whole request. For files in another
+      encoding, set `encoding`."
   - summary: "The built-in rules of `loki.secretfilter` have Alloy's IDs but their own patterns. In particular, `generic-api-key` skips values that
       contain a word after the names `key`, `api` and `access`, instead of using stop words, and ignores names such as `key_1`."
     reason: "The gitleaks patterns and stop words are not included. Load the gitleaks configuration with `gitleaks_config`."
