@@ -121,8 +121,8 @@ impl Replay<'_> {
         Ok(())
     }
 
-    /// Replays a recording. A written case runs in another time zone than the reference did, which must change
-    /// its output only if the file lists it under `depend_on_time_zone`.
+    /// Replays a recording. A written case runs in another time zone than the reference did, which must
+    /// change its output only if the file lists it under `depend_on_time_zone`.
     async fn verify(&self, file: &CaseFile, recording: &Recording) -> Result<Verdict> {
         let is_written = recording.variation.is_none();
         let depends_on_zone = is_written && file.depend_on_time_zone.contains(&recording.case);

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use syntax::{Block, Secret};
 
 use crate::client::headers;
-use crate::url::ProxyUrl;
 use crate::client::proxy::no_proxy;
+use crate::url::ProxyUrl;
 
 /// Selects the proxy and the hosts that bypass it.
 #[derive(Block, Clone, Debug, Default, PartialEq)]

@@ -57,8 +57,8 @@ pub struct Timestamp {
     /// Formats to try in order if `format` does not match.
     pub fallback_formats: Vec<String>,
     /// IANA time zone for timestamps without an offset, such as `Europe/Berlin`, or `Local`. Applies only
-    /// to custom Go layouts. Without it, a zone abbreviation such as `CET` is looked up in the host's time zone,
-    /// and other timestamps are in UTC.
+    /// to custom Go layouts. Otherwise, a zone abbreviation such as `CET` is looked up in the host's time
+    /// zone, and other timestamps are in UTC.
     pub location: Option<String>,
     /// Action if the timestamp is missing or cannot be parsed: `fudge` uses the previous line's timestamp
     /// plus one nanosecond, `skip` keeps the existing timestamp.

@@ -122,7 +122,7 @@ fn list_journal_files(
         let is_journal =
             is_unclean(&path) || path.extension().is_some_and(|extension| extension == "journal");
 
-        // Symbolic links are followed. `systemd-nspawn --link-journal` creates one for a container's directory.
+        // Symbolic links are followed. `systemd-nspawn --link-journal` creates one for each container.
         let kind = match entry.file_type() {
             Ok(kind) if kind.is_symlink() && (is_machine || is_journal) => {
                 fs::metadata(&path).map(|target| target.file_type())
