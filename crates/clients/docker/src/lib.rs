@@ -9,7 +9,8 @@ mod objects;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -23,7 +24,8 @@ use serde_json::Value;
 use tokio::time::timeout;
 use url::Url;
 
-pub use frames::{LogChunk, LogStream};
+pub use frames::{DOCKER_PIECE_BYTES, LogChunk, LogStream};
+use frames::{Framing, Product};
 pub use objects::{
     Config, Container, ContainerDetails, GraphDriver, Health, HostConfig, Info, Network, NetworkSettings,
     Networks, Port, State,
@@ -39,6 +41,9 @@ const MAX_RESPONSE_SIZE: usize = 256 << 20;
 /// The maximum number of characters of an error response to include in a message.
 const MAX_ERROR_CHARS: usize = 300;
 
+/// The longest `Retry-After` that is honored.
+const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
+
 /// A client for one Docker Engine.
 #[derive(Clone, Debug)]
 pub struct Engine {
@@ -46,6 +51,8 @@ pub struct Engine {
     /// The engine's address in messages.
     host: Box<str>,
     url: Url,
+    /// The end of the last `Retry-After`, and the error of its response.
+    throttled: Arc<Mutex<Option<(Instant, ClassifiedError)>>>,
 }
 
 impl Engine {
@@ -67,7 +74,12 @@ impl Engine {
             _ => return Err(invalid_host().into()),
         };
         let client = Client::new(config, options).map_err(net::classified)?;
-        Ok(Self { client, host: host.into(), url: Url::parse(&url).map_err(|_| invalid_host())? })
+        Ok(Self {
+            client,
+            host: host.into(),
+            url: Url::parse(&url).map_err(|_| invalid_host())?,
+            throttled: Arc::default(),
+        })
     }
 
     /// Lists the running containers, or those that match `filters`, which maps filter names to values.
@@ -124,8 +136,8 @@ impl Engine {
         Box::pin(async move { self.get(&["containers", id, "json"], &[]).await })
     }
 
-    /// Follows a container's log from `since`, in seconds since the epoch. Returns `None` if the container no
-    /// longer exists.
+    /// Follows a container's log from `since`, in seconds since the epoch. `tail` limits it to that many last
+    /// records. Returns `None` if the container no longer exists.
     ///
     /// # Errors
     /// See [`Engine::containers`].
@@ -134,13 +146,14 @@ impl Engine {
         id: &'a str,
         has_terminal: bool,
         since: i64,
+        tail: Option<u32>,
     ) -> BoxFuture<'a, Result<Option<LogStream>, ClassifiedError>> {
         Box::pin(async move {
             let since = since.max(0).to_string();
-            let parameters =
-                [("follow", "1"), ("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("since", &since)];
-            let response = self.send(&["containers", id, "logs"], &parameters).await?;
-            Ok(response.map(|response| LogStream::new(response.into_body(), has_terminal)))
+            let tail = tail.map(|tail| tail.to_string());
+            let mut parameters = vec![("follow", "1"), ("since", &*since)];
+            parameters.extend(tail.as_deref().map(|tail| ("tail", tail)));
+            self.log_stream(id, has_terminal, &parameters).await
         })
     }
 
@@ -153,11 +166,32 @@ impl Engine {
         id: &'a str,
         has_terminal: bool,
     ) -> BoxFuture<'a, Result<Option<LogStream>, ClassifiedError>> {
-        Box::pin(async move {
-            let parameters = [("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("tail", "1")];
-            let response = self.send(&["containers", id, "logs"], &parameters).await?;
-            Ok(response.map(|response| LogStream::new(response.into_body(), has_terminal)))
-        })
+        Box::pin(self.log_stream(id, has_terminal, &[("tail", "1")]))
+    }
+
+    async fn log_stream(
+        &self,
+        id: &str,
+        has_terminal: bool,
+        range: &[(&str, &str)],
+    ) -> Result<Option<LogStream>, ClassifiedError> {
+        let parameters = [&[("stdout", "1"), ("stderr", "1"), ("timestamps", "1")], range].concat();
+        let Some(response) = self.send(&["containers", id, "logs"], &parameters).await? else {
+            return Ok(None);
+        };
+        let product = Product::of(response.headers());
+
+        // Without frames, the timestamps of Podman's pieces cannot be told from text. Its own API has frames
+        // for a terminal too (`LogsFromContainer` in `pkg/api/handlers/compat/containers_logs.go`).
+        if has_terminal && product == Product::Podman {
+            drop(response);
+            let response = self.send(&["v4.0.0", "libpod", "containers", id, "logs"], &parameters).await?;
+            return Ok(
+                response.map(|response| LogStream::new(response.into_body(), Framing::Frames, product))
+            );
+        }
+        let framing = if has_terminal { Framing::Terminal } else { Framing::Frames };
+        Ok(Some(LogStream::new(response.into_body(), framing, product)))
     }
 
     async fn get<T: DeserializeOwned>(
@@ -183,6 +217,11 @@ impl Engine {
         path: &[&str],
         parameters: &[(&str, &str)],
     ) -> Result<Option<Response<ResponseBody>>, ClassifiedError> {
+        let throttled = || self.throttled.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, error)) = throttled().as_ref().filter(|(until, _)| *until > Instant::now()) {
+            return Err(error.clone());
+        }
+
         let host_error = |error: ClassifiedError| error.context(&self.host);
         let mut url = self.url.clone();
         if let Ok(mut segments) = url.path_segments_mut() {
@@ -208,12 +247,17 @@ impl Engine {
             StatusCode::OK => Ok(Some(response)),
             StatusCode::NOT_FOUND => Ok(None),
             status => {
+                let retry_after = net::retry_after(response.headers());
                 let body = timeout(TIMEOUT, read_body(response, 64 << 10)).await;
                 let body = body.ok().and_then(Result::ok).unwrap_or_default();
                 let body: String =
                     String::from_utf8_lossy(&body).trim().chars().take(MAX_ERROR_CHARS).collect();
                 let message = format!("the Docker Engine returned {status}: {body}");
-                Err(host_error(ErrorKind::of_status(status.as_u16()).error(message)))
+                let error = host_error(ErrorKind::of_status(status.as_u16()).error(message));
+                if let Some(delay) = retry_after {
+                    *throttled() = Some((Instant::now() + delay.min(MAX_RETRY_AFTER), error.clone()));
+                }
+                Err(error)
             }
         }
     }

@@ -40,8 +40,7 @@ impl Lines {
         Self { body, buffer: BytesMut::new(), searched: 0, deadline, split_length: None, is_split: false }
     }
 
-    /// Configures the reader for arbitrary text: longer lines are split at `length`, and the last line may be
-    /// unterminated.
+    /// Configures the reader for arbitrary text: longer lines are split at `length`.
     #[must_use]
     pub fn split_at(self, length: usize) -> Self {
         Self { split_length: Some(length), ..self }
@@ -51,6 +50,12 @@ impl Lines {
     #[must_use]
     pub fn is_split(&self) -> bool {
         self.is_split
+    }
+
+    /// Removes the text after the last newline of a body that has ended.
+    pub fn take_rest(&mut self) -> BytesMut {
+        self.searched = 0;
+        self.buffer.split()
     }
 
     /// Returns a line that is already buffered.
@@ -87,10 +92,6 @@ impl Lines {
             }
             let frame = match timeout_at(self.deadline, self.body.frame()).await {
                 Ok(Some(Ok(frame))) => frame,
-                Ok(None) if self.split_length.is_some() && !self.buffer.is_empty() => {
-                    self.searched = 0;
-                    return Ok(self.buffer.split());
-                }
                 Ok(None) => return Err(StreamEnd::Closed),
                 Err(_) => return Err(StreamEnd::TimedOut),
                 Ok(Some(Err(_))) => return Err(StreamEnd::Disconnected),

@@ -19,6 +19,7 @@ mod telemetry;
 use std::time::{Duration, Instant};
 
 use model::{Counts, Histogram, ResetHint, Span};
+pub mod tls;
 
 pub use config_server::{ConfigRequest, ConfigServer};
 pub use lines::{CollectedLines, Line};

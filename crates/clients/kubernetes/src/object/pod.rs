@@ -56,8 +56,6 @@ pub struct CommonSpec {
     pub containers: Box<[Container]>,
     /// The init containers, including sidecars.
     pub init_containers: Box<[Container]>,
-    /// The restart policy: `Always`, `OnFailure` or `Never`.
-    pub restart_policy: Box<str>,
 }
 
 impl Deref for PodSpec {
@@ -81,15 +79,12 @@ struct SpecJson {
     containers: Box<[Container]>,
     #[serde(deserialize_with = "exact_list")]
     init_containers: Box<[Container]>,
-    #[serde(deserialize_with = "nullable")]
-    restart_policy: Box<str>,
 }
 
 impl From<SpecJson> for PodSpec {
     fn from(json: SpecJson) -> Self {
-        let SpecJson { node_name, hostname, host_network, containers, init_containers, restart_policy } =
-            json;
-        let common = CommonSpec { host_network, containers, init_containers, restart_policy };
+        let SpecJson { node_name, hostname, host_network, containers, init_containers } = json;
+        let common = CommonSpec { host_network, containers, init_containers };
 
         Self { node_name: node_name.into(), hostname: hostname.into(), common: Box::new(common).into() }
     }
@@ -108,9 +103,6 @@ pub struct Container {
     /// The ports that it declares.
     #[serde(deserialize_with = "exact_list")]
     pub ports: Box<[ContainerPort]>,
-    /// `Always` for an init container that runs alongside the others.
-    #[serde(rename = "restartPolicy", deserialize_with = "nullable")]
-    pub restart_policy: Box<str>,
 }
 
 /// A port of a container.

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use serde::{Deserialize, Deserializer};
+use serde::Deserialize;
 
 use super::json::nullable;
 use super::{ContainerId, Shared};
@@ -74,8 +74,6 @@ pub struct CommonStatus {
     pub name: Box<str>,
     /// Its image with the digest, if it has one: `docker.io/library/nginx@sha256:…`
     pub image_id: Box<str>,
-    /// The exit code, or `None` if the container is running or waiting.
-    pub exit_code: Option<i32>,
 }
 
 impl Deref for ContainerStatus {
@@ -95,30 +93,12 @@ struct ContainerStatusJson {
     id: ContainerId,
     #[serde(rename = "imageID", deserialize_with = "nullable")]
     image_id: Box<str>,
-    #[serde(rename = "state", deserialize_with = "exit_code")]
-    exit_code: Option<i32>,
 }
 
 impl From<ContainerStatusJson> for ContainerStatus {
-    fn from(ContainerStatusJson { name, id, image_id, exit_code }: ContainerStatusJson) -> Self {
-        Self { id, common: Box::new(CommonStatus { name, image_id, exit_code }).into() }
+    fn from(ContainerStatusJson { name, id, image_id }: ContainerStatusJson) -> Self {
+        Self { id, common: Box::new(CommonStatus { name, image_id }).into() }
     }
-}
-
-fn exit_code<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct State {
-        terminated: Option<Terminated>,
-    }
-    #[derive(Default, Deserialize)]
-    #[serde(default, rename_all = "camelCase")]
-    struct Terminated {
-        #[serde(deserialize_with = "nullable")]
-        exit_code: i32,
-    }
-    let state: State = nullable(deserializer)?;
-    Ok(state.terminated.map(|terminated| terminated.exit_code))
 }
 
 /// A condition of a pod or node.

@@ -13,9 +13,9 @@ use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use kubernetes::object::{Event, Pod};
 use kubernetes::{AnyView as _, Changes};
-use rustls::pki_types::PrivateKeyDer;
+use testkit::tls::Http2Proxy;
 use testkit::until;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
 use super::*;
 
@@ -30,43 +30,15 @@ pub struct TlsProxy {
 
 impl TlsProxy {
     pub async fn start(backend: SocketAddr) -> Self {
-        let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        let key = PrivateKeyDer::try_from(identity.signing_key.serialize_der()).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let mut config = rustls::ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .unwrap()
-            .with_no_client_auth()
-            .with_single_cert(vec![identity.cert.der().clone()], key)
-            .unwrap();
-        config.alpn_protocols = vec![b"h2".to_vec()];
-        let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
-
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let url = format!("https://{}", listener.local_addr().unwrap()).parse().unwrap();
-        let connections = Arc::new(AtomicUsize::new(0));
-        let count = connections.clone();
-        tokio::spawn(async move {
-            while let Ok((socket, _)) = listener.accept().await {
-                count.fetch_add(1, SeqCst);
-                socket.set_nodelay(true).unwrap();
-                let handshake = acceptor.accept(socket);
-                tokio::spawn(async move {
-                    let mut client = handshake.await?;
-                    let mut server = TcpStream::connect(backend).await?;
-                    server.set_nodelay(true)?;
-                    tokio::io::copy_bidirectional(&mut client, &mut server).await
-                });
-            }
-        });
+        let Http2Proxy { url, certificate, connections } = Http2Proxy::start(backend).await;
 
         let mut client = Box::<HttpClientConfig>::default();
-        client.tls_config.ca_pem = identity.cert.pem();
-        Self { access: Access::Server { url, client }, connections }
+        client.tls_config.ca_pem = certificate;
+        Self { access: Access::Server { url: url.parse().unwrap(), client }, connections }
     }
 
     pub async fn for_server(server: &ApiServer) -> Self {
-        Self::start(server.url().trim_start_matches("http://").parse().unwrap()).await
+        Self::start(server.address()).await
     }
 
     /// Starts a server that responds with the frames that `handler` returns.

@@ -14,7 +14,7 @@ use model::Labels;
 use serde_json::{Map, Value};
 use syntax::{Block, quoted};
 
-use super::remote::{Batch, Cursor, Line, LogTarget, Remote, RemoteLog};
+use super::remote::{Batch, Cursor, Line, LogTarget, Remote, RemoteLog, RequestLimiter};
 use crate::LogsReceiver;
 use stages::rfc3339;
 
@@ -161,6 +161,7 @@ struct EventFormatter {
 /// An open watch of events.
 pub struct EventWatch {
     changes: Changes<Event>,
+    limiter: Arc<RequestLimiter>,
     formatter: EventFormatter,
     /// Events before this Unix second are skipped. Set if the cursor has no resource version.
     since: i64,
@@ -170,13 +171,18 @@ impl RemoteLog for EventLog {
     type Open = EventWatch;
 
     async fn open(&mut self, from: &Cursor) -> Result<Option<EventWatch>, ClassifiedError> {
-        let changes = Changes::open(self.api.clone(), self.query.clone(), &from.token).await?;
+        let limiter = RequestLimiter::of(&self.api);
+        limiter.acquire(1).await;
+        let changes = Changes::open(self.api.clone(), self.query.clone(), &from.token).await;
+        let changes = changes.inspect_err(|error| limiter.pause(error.retry_after))?;
+
         let since = if from.token.is_empty() { from.since() } else { 0 };
-        Ok(Some(EventWatch { changes, formatter: self.formatter.clone(), since }))
+        Ok(Some(EventWatch { changes, limiter, formatter: self.formatter.clone(), since }))
     }
 
     async fn read(open: &mut EventWatch) -> Result<Option<Batch>, ClassifiedError> {
-        let ChangeBatch { objects, version, is_partial_list } = open.changes.next().await?;
+        let ChangeBatch { objects, version, is_partial_list } =
+            open.changes.next().await.inspect_err(|error| open.limiter.pause(error.retry_after))?;
         let mut batch = Batch { token: version, ..Batch::default() };
         for event in &objects {
             let time = time(event);

@@ -15,12 +15,11 @@ use kubernetes::{AnyView as _, ClientArguments, Objects, Query, Selector, View, 
 use model::labels::{Pairs, sanitized};
 use model::relabel::{NameScheme, Rules};
 use model::{Labels, LabelsBuilder, LazyLabels};
-use prometheus::IntCounter;
 use serde::Deserialize;
 use syntax::Block;
 use tokio::time::{Instant, sleep_until};
 
-use super::kubernetes::{ContainerLog, MetaLabels, split_lines_counter};
+use super::kubernetes::{ContainerLog, Counters, MetaLabels};
 use super::remote::{Cursor, LogTarget, Remote};
 use crate::LogsReceiver;
 
@@ -113,7 +112,7 @@ pub struct PodLogsSource {
     arguments: Arguments,
     has_changed: bool,
     last_update: Instant,
-    split_lines: IntCounter,
+    counters: Counters,
     /// Keeps a starting node from being assigned logs until discovery is complete.
     discovery: Option<cluster::DiscoveryStatus>,
 }
@@ -168,7 +167,7 @@ impl Remote for PodLogsSource {
             arguments: arguments.clone(),
             has_changed: false,
             last_update: Instant::now(),
-            split_lines: split_lines_counter(setup)?,
+            counters: Counters::register(setup)?,
         })
     }
 
@@ -248,7 +247,7 @@ impl Remote for PodLogsSource {
             for pod in pods.values().filter(|pod| rule.selects(pod, &namespaces)) {
                 let source = pod.clone().targets(Arc::new(pod.related(&related)));
                 for target in LazyLabels::all_of(&source).map(|member| member.labels()) {
-                    let log = ContainerLog::new(&api, &target, &self.split_lines)?;
+                    let log = ContainerLog::new(&api, &target, &self.counters)?;
                     // A container has one target per port, and several resources may select it.
                     if let Some(labels) = rule.labels(&target, &log) {
                         let meta = if arguments.preserve_discovered_labels {

@@ -28,6 +28,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 
+pub use logs::MockContainer;
 use rbac::Account;
 pub use response::ApiError;
 use response::ApiResponse;
@@ -140,6 +141,12 @@ impl ApiServer {
         format!("http://{}", self.address)
     }
 
+    /// Returns the server's address.
+    #[must_use]
+    pub const fn address(&self) -> SocketAddr {
+        self.address
+    }
+
     /// Creates or replaces an object.
     ///
     /// # Panics
@@ -162,18 +169,16 @@ impl ApiServer {
         self.shared.changed.send_replace(store.revision);
     }
 
-    /// Writes a line to the log of a container.
-    pub fn log(&self, namespace: &str, pod: &str, container: &str, line: &str) {
-        let container = (namespace.to_owned(), pod.to_owned(), container.to_owned());
-        self.shared.logs.lock().entry(container).or_default().write(line);
-        self.shared.changed.send_modify(|_| {});
+    /// Returns a container of the mock kubelet. The pod's status is not updated from it.
+    #[must_use]
+    pub fn container(&self, namespace: &str, pod: &str, container: &str) -> MockContainer {
+        let key = (namespace.to_owned(), pod.to_owned(), container.to_owned());
+        self.shared.logs.lock().entry(key).or_default().clone()
     }
 
-    /// Ends a container's log.
-    pub fn end_log(&self, namespace: &str, pod: &str, container: &str) {
-        let container = (namespace.to_owned(), pod.to_owned(), container.to_owned());
-        self.shared.logs.lock().entry(container).or_default().end();
-        self.shared.changed.send_modify(|_| {});
+    /// Writes a line to the log of a container.
+    pub fn log(&self, namespace: &str, pod: &str, container: &str, line: &str) {
+        self.container(namespace, pod, container).write(jiff::Timestamp::now(), &format!("{line}\n"));
     }
 
     /// Discards the change history, so that no watch can resume from an earlier revision.

@@ -428,7 +428,12 @@ impl Pull {
             self.next = Position::at(end);
             self.zone.last_end.set(end / SECOND);
         }
-        Ok(Batch { lines, streams: vec![self.zone.labels.clone()], token: Some(self.next.token()) })
+        Ok(Batch {
+            lines,
+            streams: vec![self.zone.labels.clone()],
+            token: Some(self.next.token()),
+            ..Batch::default()
+        })
     }
 
     /// Receives the whole response for the range at the position. Returns the end of the range and its lines.

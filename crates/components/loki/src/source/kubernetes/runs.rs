@@ -1,187 +1,202 @@
-//! Parses the kubelet's log streams, and joins the previous and the current run of a container.
+//! Reads the previous and the current run of a container as one log.
 
-use bytes::BytesMut;
 use component::ClassifiedError;
 use futures_util::future::BoxFuture;
 use kubernetes::{Lines, StreamEnd};
-use prometheus::IntCounter;
-use stages::rfc3339;
+use tokio::time::Instant;
 
-use crate::source::remote::{Batch, Line};
+use super::parser::{LineParser, Rest};
+use crate::source::remote::{Batch, Cursor, MarkedLine};
 
 /// The maximum number of lines in a batch.
 const MAX_BATCH_LINES: usize = 1000;
 /// What a kubelet sends in place of the log of a container that it has removed (`GetContainerLogs` in
 /// `pkg/kubelet/kuberuntime/kuberuntime_container.go`).
-const CONTAINER_REMOVED_MESSAGE: &[u8] = b"unable to retrieve container logs";
+const CONTAINER_REMOVED_MESSAGE: &str = "unable to retrieve container logs";
 
-/// Why the log of one run cannot be read further.
-#[derive(Debug)]
-pub(super) enum RunError {
-    Interrupted,
-    /// A line has no timestamp. This is its beginning.
-    NoTimestamp(String),
+/// The response for one run.
+pub(super) struct RunStream {
+    pub lines: Lines,
+    pub parser: LineParser,
 }
 
-impl From<RunError> for ClassifiedError {
-    fn from(error: RunError) -> Self {
-        match error {
-            RunError::Interrupted => "the connection was interrupted".into(),
-            RunError::NoTimestamp(line) => format!("expected a timestamped log line, got: {line}").into(),
+/// The next part of a response.
+pub(super) enum RunPart {
+    Lines(Vec<MarkedLine>),
+    End(Rest),
+    /// The stream has reached its lifetime.
+    Expired,
+}
+
+impl RunStream {
+    /// Waits for the next part. Cancel-safe.
+    pub async fn next(&mut self) -> Result<RunPart, ClassifiedError> {
+        let mut next = match self.lines.next().await {
+            Ok(line) => Some(line),
+            Err(StreamEnd::Closed) => return Ok(RunPart::End(self.parser.finish(&self.lines.take_rest()))),
+            Err(StreamEnd::TimedOut) => return Ok(RunPart::Expired),
+            Err(StreamEnd::Disconnected | StreamEnd::TooLong) => {
+                return Err("the connection was interrupted".into());
+            }
+        };
+
+        let mut lines = Vec::new();
+        while let Some(bytes) = next {
+            lines.extend(self.parser.parse(&bytes, self.lines.is_split()));
+            next = if lines.len() < MAX_BATCH_LINES { self.lines.next_buffered() } else { None };
         }
+        Ok(RunPart::Lines(lines))
     }
 }
 
-/// The previous and the current run of a container, read as one log.
-pub struct ContainerRuns {
-    stream: RunStream,
-    /// The request for the current run, while `stream` is the previous run.
-    current: Option<BoxFuture<'static, Result<Option<RunStream>, ClassifiedError>>>,
-    /// Whether `stream` has ended and `current` is awaited.
-    is_switching: bool,
-    previous: Option<PreviousRun>,
+/// The request for the current run. It yields `None` if the kubelet has no log for it.
+pub(super) type CurrentRequest = BoxFuture<'static, Result<Option<RunStream>, ClassifiedError>>;
+
+enum Stage {
+    Previous(RunStream, CurrentRequest),
+    /// The previous run has ended, possibly inside a line.
+    Switching(CurrentRequest, Option<MarkedLine>),
+    Current(RunStream),
+    Done,
 }
 
-/// What was read of the previous run. During a restart backoff, the kubelet serves the same run as the
-/// current one too.
-#[derive(Clone, Copy)]
-struct PreviousRun {
-    /// The time of its first line, which identifies the run.
-    first_time: i64,
-    newest_time: i64,
-    /// How many lines to skip if the run is served again.
-    lines: usize,
+/// How reading has ended.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Outcome {
+    /// Reading has failed or was stopped.
+    Interrupted,
+    /// The server has ended the response. An API server also does so when it loses the kubelet.
+    Closed,
+    /// The kubelet has ended the current run's response with this error.
+    KubeletError(String),
+}
+
+/// The previous and the current run of a container.
+pub struct ContainerRuns {
+    stage: Stage,
+    from: Cursor,
+    /// Whether the current run had ended before it was requested, so that its last line is complete.
+    has_ended: bool,
+    /// The time of the previous run's first line. During a restart backoff, the kubelet serves the same run
+    /// as the current one too.
+    previous_first_time: Option<i64>,
+    /// The time of the newest line of either run.
+    pub(super) newest_time: Option<i64>,
+    pub(super) opened_at: Instant,
+    pub(super) outcome: Outcome,
+    /// Why the kubelet has not served a run.
+    pub(super) skipped_run: Option<String>,
 }
 
 impl ContainerRuns {
+    /// Starts with `previous`. `current` is not awaited before it is read, because an unread response would
+    /// hold its HTTP/2 window.
     pub(super) fn new(
-        stream: RunStream,
-        current: Option<BoxFuture<'static, Result<Option<RunStream>, ClassifiedError>>>,
+        previous: Option<RunStream>,
+        current: CurrentRequest,
+        from: &Cursor,
+        has_ended: bool,
     ) -> Self {
-        Self { stream, current, is_switching: false, previous: None }
-    }
-
-    /// Returns the time of the newest line that was received from either run.
-    pub(super) fn newest_time(&self) -> Option<i64> {
-        self.stream.newest_time.max(self.previous.map(|previous| previous.newest_time))
+        Self {
+            stage: match previous {
+                Some(previous) => Stage::Previous(previous, current),
+                None => Stage::Switching(current, None),
+            },
+            from: from.clone(),
+            has_ended,
+            previous_first_time: None,
+            newest_time: None,
+            opened_at: Instant::now(),
+            outcome: Outcome::Interrupted,
+            skipped_run: None,
+        }
     }
 
     /// Waits for lines; `None` at the end of the current run. Cancel-safe.
     pub(super) async fn next_batch(&mut self) -> Result<Option<Batch>, ClassifiedError> {
-        if let Some(current) = &mut self.current {
-            if !self.is_switching {
-                match self.stream.next_batch().await {
-                    Ok(Some(next_batch)) => {
-                        let lines =
-                            next_batch.lines.len() + self.previous.map_or(0, |previous| previous.lines);
-                        let times = self.stream.first_time.zip(self.stream.newest_time);
-                        self.previous = times.map(|(first, newest)| PreviousRun {
-                            first_time: first,
-                            newest_time: newest,
-                            lines,
-                        });
-                        return Ok(Some(next_batch));
+        loop {
+            let batch = match &mut self.stage {
+                Stage::Previous(stream, _) => {
+                    let part = stream.next().await?;
+                    self.previous_first_time = stream.parser.first_time;
+                    self.newest_time = stream.parser.newest_time;
+                    self.on_previous(part)?
+                }
+                // The last line waits for this response, which shows that the kubelet was not cut off.
+                Stage::Switching(current, last_line) => {
+                    let current = current.await?;
+                    let batch = Batch::from_iter(last_line.take());
+                    self.stage = current.map_or(Stage::Done, Stage::Current);
+                    batch
+                }
+                Stage::Current(stream) => {
+                    let part = stream.next().await?;
+                    self.newest_time = self.newest_time.max(stream.parser.newest_time);
+                    let first_time = stream.parser.first_time;
+                    if first_time.is_some() && first_time == self.previous_first_time {
+                        self.stage = Stage::Done;
+                        continue;
                     }
-                    Err(error @ RunError::Interrupted) => return Err(error.into()),
-                    // A previous run that the kubelet cannot read must not block the current one.
-                    Ok(None) | Err(RunError::NoTimestamp(_)) => self.is_switching = true,
+                    self.on_current(part)?
                 }
-            }
-            let opened = current.await;
-            self.current = None;
-            let Some(stream) = opened? else { return Ok(None) };
-            self.stream = stream;
-        }
-        let Some(mut next_batch) = self.stream.next_batch().await? else { return Ok(None) };
-        if let Some(repeated_run) =
-            self.previous.as_mut().filter(|run| Some(run.first_time) == self.stream.first_time)
-        {
-            let duplicates = repeated_run.lines.min(next_batch.lines.len());
-            next_batch.lines.drain(..duplicates);
-            repeated_run.lines -= duplicates;
-        }
-        Ok(Some(next_batch))
-    }
-}
-
-/// An open stream of one run of a container.
-pub(super) struct RunStream {
-    lines: Lines,
-    /// The timestamp of a split line that continues.
-    continued_at: Option<i64>,
-    /// The time of the newest line.
-    pub(super) newest_time: Option<i64>,
-    /// The time of the first line.
-    first_time: Option<i64>,
-    /// An error that follows the lines of the last batch.
-    pending_error: Option<RunError>,
-    split_lines: IntCounter,
-}
-
-impl RunStream {
-    pub(super) fn new(lines: Lines, split_lines: IntCounter) -> Self {
-        Self {
-            lines,
-            continued_at: None,
-            newest_time: None,
-            first_time: None,
-            pending_error: None,
-            split_lines,
-        }
-    }
-
-    /// Waits for lines; `None` at the end. Cancel-safe.
-    pub(super) async fn next_batch(&mut self) -> Result<Option<Batch>, RunError> {
-        if let Some(error) = self.pending_error.take() {
-            return Err(error);
-        }
-
-        let first_time = match self.lines.next().await {
-            Ok(line) => line,
-            Err(StreamEnd::Closed | StreamEnd::TimedOut) => return Ok(None),
-            Err(StreamEnd::Disconnected | StreamEnd::TooLong) => {
-                return Err(RunError::Interrupted);
-            }
-        };
-        if self.continued_at.is_none() && first_time.starts_with(CONTAINER_REMOVED_MESSAGE) {
-            return Ok(None);
-        }
-        let mut lines = vec![self.parse_line(&first_time)?];
-        while lines.len() < MAX_BATCH_LINES
-            && let Some(next) = self.lines.next_buffered()
-        {
-            match self.parse_line(&next) {
-                Ok(line) => lines.push(line),
-                // The kubelet may end every response with this error, so the lines before it come first.
-                Err(error) => {
-                    self.pending_error = Some(error);
-                    break;
+                Stage::Done => {
+                    self.outcome = Outcome::Closed;
+                    return Ok(None);
                 }
+            };
+            if !batch.lines.is_empty() || !batch.unfinished.is_empty() {
+                return Ok(Some(batch));
             }
         }
-        Ok(Some(lines.into()))
     }
 
-    /// Parses a line. Text without a timestamp is a kubelet error, such as `failed to create fsnotify
-    /// watcher`.
-    fn parse_line(&mut self, bytes: &BytesMut) -> Result<Line, RunError> {
-        let text = String::from_utf8_lossy(bytes);
-        let (time, rest) = match self.continued_at {
-            Some(time) => (Some(time + 1), &*text),
-            None => {
-                let (time, rest) = text.split_once(' ').unwrap_or((&text, ""));
-                (rfc3339(time), rest)
+    fn on_previous(&mut self, part: RunPart) -> Result<Batch, ClassifiedError> {
+        let last_line = match part {
+            RunPart::Lines(lines) => return Ok(Batch::from_iter(lines)),
+            RunPart::Expired => return Err(ClassifiedError::default()),
+            RunPart::End(Rest::None) => None,
+            RunPart::End(Rest::Unfinished(line)) => Some(line),
+            // A previous run that the kubelet cannot read must not block the current one.
+            RunPart::End(Rest::KubeletError(error)) => {
+                self.skipped_run = Some(error);
+                None
             }
         };
-        let Some(time) = time else {
-            return Err(RunError::NoTimestamp(text.chars().take(300).collect()));
-        };
-        if self.continued_at.is_none() && self.lines.is_split() {
-            self.split_lines.inc();
+        if let Stage::Previous(_, current) = std::mem::replace(&mut self.stage, Stage::Done) {
+            self.stage = Stage::Switching(current, last_line);
         }
-        self.continued_at = self.lines.is_split().then_some(time);
-        self.newest_time = self.newest_time.max(Some(time));
-        self.first_time.get_or_insert(time);
-        Ok(Line { time, text: rest.strip_suffix('\r').unwrap_or(rest).to_owned(), stream: 0 })
+        Ok(Batch::default())
+    }
+
+    fn on_current(&mut self, part: RunPart) -> Result<Batch, ClassifiedError> {
+        let rest = match part {
+            RunPart::Lines(lines) => {
+                // If the position is in this run, the previous one has been read.
+                self.skipped_run.take_if(|_| lines.iter().any(|(_, mark)| self.from.ends_with(*mark)));
+                return Ok(Batch::from_iter(lines));
+            }
+            RunPart::Expired => return Err(ClassifiedError::default()),
+            RunPart::End(rest) => rest,
+        };
+        self.stage = Stage::Done;
+
+        match rest {
+            Rest::None => Ok(Batch::default()),
+            Rest::Unfinished(line) if self.from.ends_with(line.1) => {
+                self.skipped_run = None;
+                Ok(Batch::from_iter([line]))
+            }
+            Rest::Unfinished(line) if self.has_ended => Ok(Batch::from_iter([line])),
+            Rest::Unfinished(line) => Ok(Batch { unfinished: vec![line], ..Batch::default() }),
+            Rest::KubeletError(error) if error.starts_with(CONTAINER_REMOVED_MESSAGE) => {
+                self.skipped_run = Some(error);
+                Ok(Batch::default())
+            }
+            Rest::KubeletError(error) => {
+                let message = format!("the kubelet failed to read the log: {error}");
+                self.outcome = Outcome::KubeletError(error);
+                Err(message.into())
+            }
+        }
     }
 }

@@ -5,6 +5,41 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::Line;
 
 const NANOS: i64 = 1_000_000_000;
+/// Precedes [`Cursor::unfinished_second`], which is stored in place of a token.
+const UNFINISHED_PREFIX: &str = "unfinished:";
+
+/// Identifies a line when a log is read again. For a line whose pieces have different times, it describes the
+/// last piece, because a response can begin inside the line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Mark {
+    second: i64,
+    /// It is persisted, so it must be stable across versions.
+    hash: u64,
+}
+
+impl Mark {
+    /// Creates the mark of a line, or of its last piece.
+    #[must_use]
+    pub fn new(time: i64, text: &str, stream: usize) -> Self {
+        let hash = xxh3_64_with_seed(text.as_bytes(), time.cast_unsigned() ^ stream as u64);
+        Self { second: time.div_euclid(NANOS), hash }
+    }
+
+    /// Distinguishes a line that was forwarded without its end from a complete one with the same text.
+    #[must_use]
+    pub fn unfinished(self) -> Self {
+        Self { hash: !self.hash, ..self }
+    }
+}
+
+impl From<&Line> for Mark {
+    fn from(line: &Line) -> Self {
+        Self::new(line.time, &line.text, line.stream)
+    }
+}
+
+/// A line and its mark.
+pub type MarkedLine = (Line, Mark);
 
 /// The position up to which a log was forwarded. A timestamp is not enough, because stdout and stderr lines
 /// may be out of order.
@@ -16,6 +51,8 @@ pub struct Cursor {
     line_counts: [u32; 2],
     /// A hash of the last line.
     last_line_hash: u64,
+    /// The second in which a line began that has not ended yet, if that is before the counted lines.
+    unfinished_second: Option<i64>,
     /// The server's own position token, if it supports one. It overrides the other fields.
     pub token: Box<str>,
 }
@@ -24,6 +61,10 @@ impl Cursor {
     /// The second from which to request the log.
     #[must_use]
     pub fn since(&self) -> i64 {
+        self.unfinished_second.unwrap_or_else(|| self.first_counted_second())
+    }
+
+    fn first_counted_second(&self) -> i64 {
         if self.second == 0 { 0 } else { self.second.saturating_sub(1) }
     }
 
@@ -33,10 +74,16 @@ impl Cursor {
         (self.line_counts[1] > 0).then_some(self.second)
     }
 
-    /// Whether a cursor after a line of the time `newest` requests a line of the time `earlier` again.
+    /// Whether a line of this time is among those that the cursor counts.
     #[must_use]
-    pub fn rereads(newest: i64, earlier: i64) -> bool {
-        newest.div_euclid(NANOS) - earlier.div_euclid(NANOS) <= 1
+    pub fn counts(&self, time: i64) -> bool {
+        (self.first_counted_second()..=self.second).contains(&time.div_euclid(NANOS))
+    }
+
+    /// Whether this is the last line that was forwarded.
+    #[must_use]
+    pub fn ends_with(&self, mark: Mark) -> bool {
+        self.last_line_hash == mark.hash
     }
 
     /// Creates a cursor at the start of a second, without skipping any of its lines.
@@ -46,8 +93,8 @@ impl Cursor {
     }
 
     /// Records a forwarded line.
-    pub fn advance(&mut self, line: &Line) {
-        let second = line.time.div_euclid(NANOS);
+    pub fn advance(&mut self, line: impl Into<Mark>) {
+        let Mark { second, hash } = line.into();
         if second > self.second {
             let previous_count = if second == self.second + 1 { self.line_counts[1] } else { 0 };
             self.line_counts = [previous_count, 0];
@@ -56,9 +103,15 @@ impl Cursor {
         match self.second - second {
             0 => self.line_counts[1] += 1,
             1 => self.line_counts[0] += 1,
-            _ => return, // too old to be requested again
+            _ => return, // too old to be counted again
         }
-        self.last_line_hash = hash(line);
+        self.last_line_hash = hash;
+    }
+
+    /// Records the time of the oldest line that has not ended yet, so that it is requested from its start.
+    pub fn set_unfinished(&mut self, time: Option<i64>) {
+        let second = time.map(|time| time.div_euclid(NANOS));
+        self.unfinished_second = second.filter(|second| *second < self.first_counted_second());
     }
 
     /// Whether this cursor is further in a log than `other`.
@@ -85,43 +138,50 @@ impl Cursor {
     /// Serializes the cursor for storage and handover.
     #[must_use]
     pub fn encode(&self) -> String {
-        let Self { second, line_counts: [previous_count, current_count], last_line_hash, token } = self;
-        format!("{second} {previous_count} {current_count} {last_line_hash:x} {token}").trim_end().to_owned()
+        let Self { second, line_counts: [previous_count, current_count], last_line_hash, .. } = self;
+        let unfinished = self.unfinished_second.map(|second| format!("{UNFINISHED_PREFIX}{second}"));
+        let rest = unfinished.as_deref().unwrap_or(&self.token);
+        format!("{second} {previous_count} {current_count} {last_line_hash:x} {rest}").trim_end().to_owned()
     }
 
     /// Parses a serialized cursor.
     #[must_use]
-    pub fn parse(token: &str) -> Option<Self> {
-        let mut words = token.splitn(5, ' ');
-        Some(Self {
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut words = text.splitn(5, ' ');
+        let mut cursor = Self {
             second: words.next()?.parse().ok()?,
             line_counts: [words.next()?.parse().ok()?, words.next()?.parse().ok()?],
             last_line_hash: u64::from_str_radix(words.next()?, 16).ok()?,
-            token: words.next().unwrap_or_default().into(),
-        })
+            ..Self::default()
+        };
+
+        let rest = words.next().unwrap_or_default();
+        match rest.strip_prefix(UNFINISHED_PREFIX) {
+            Some(second) => cursor.unfinished_second = Some(second.parse().ok()?),
+            None => cursor.token = rest.into(),
+        }
+        Some(cursor)
     }
 }
 
-/// Hashes a line. The hash is persisted, so it must be stable across versions.
-fn hash(line: &Line) -> u64 {
-    xxh3_64_with_seed(line.text.as_bytes(), line.time.cast_unsigned() ^ line.stream as u64)
-}
-
-/// Skips already forwarded lines after a log is reopened.
+/// Skips already forwarded lines after a log is reopened. It buffers the lines of at most two seconds.
 #[derive(Debug)]
 pub(crate) struct DuplicateFilter {
-    /// The number of lines expected to repeat.
-    expected: usize,
-    last_line_hash: u64,
-    /// The buffered lines, or `None` once skipping has finished.
-    buffered: Option<Vec<Line>>,
+    cursor: Cursor,
+    /// The number of lines that are still expected to repeat. It can reach -1, because the rest of an older
+    /// line may look like a line.
+    expected: i64,
+    has_found_last_line: bool,
+    /// The lines that are not known to be repeats, or `None` once skipping has finished.
+    buffered: Option<Vec<MarkedLine>>,
 }
 
 impl DuplicateFilter {
     pub fn new(cursor: &Cursor) -> Self {
-        let expected =
-            if cursor.token.is_empty() { cursor.line_counts.iter().sum::<u32>() as usize } else { 0 };
-        Self { expected, last_line_hash: cursor.last_line_hash, buffered: (expected > 0).then(Vec::new) }
+        let counts = cursor.line_counts.iter().copied().map(i64::from);
+        let expected = if cursor.token.is_empty() { counts.sum() } else { 0 };
+        let buffered = (expected > 0).then(Vec::new);
+        Self { cursor: cursor.clone(), expected, has_found_last_line: false, buffered }
     }
 
     /// Whether buffered lines are still waiting to be classified as duplicate or new.
@@ -130,26 +190,33 @@ impl DuplicateFilter {
     }
 
     /// Adds lines, and returns those known to be new.
-    pub fn push(&mut self, lines: Vec<Line>) -> Vec<Line> {
+    pub fn push(&mut self, lines: Vec<MarkedLine>) -> Vec<MarkedLine> {
         let Some(buffered) = &mut self.buffered else { return lines };
-        buffered.extend(lines);
-        if buffered.len() < self.expected {
-            return Vec::new();
+        let mut lines = lines.into_iter();
+
+        for (line, mark) in lines.by_ref() {
+            let is_counted = mark.second >= self.cursor.first_counted_second();
+            self.expected -= i64::from(is_counted);
+            if self.cursor.ends_with(mark) {
+                self.has_found_last_line = true;
+                buffered.clear();
+            } else if is_counted || self.has_found_last_line {
+                buffered.push((line, mark));
+            }
+
+            let has_all_repeats = self.expected < i64::from(self.has_found_last_line);
+            if has_all_repeats || mark.second > self.cursor.second {
+                return self.finish().into_iter().chain(lines).collect();
+            }
         }
-        self.finish()
+        Vec::new()
     }
 
     /// Stops waiting for known lines, and returns the held lines that follow the last known one. Fewer known
     /// lines than expected arrive if the server has dropped the earlier ones, such as those of an older run
     /// of a container.
-    pub fn finish(&mut self) -> Vec<Line> {
-        let mut buffered = self.buffered.take().unwrap_or_default();
-        if let Some(last_line_hash) =
-            buffered.iter().take(self.expected).rposition(|line| hash(line) == self.last_line_hash)
-        {
-            buffered.drain(..=last_line_hash);
-        }
-        buffered
+    pub fn finish(&mut self) -> Vec<MarkedLine> {
+        self.buffered.take().unwrap_or_default()
     }
 }
 
@@ -158,14 +225,34 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn line(time: i64, text: &str) -> Line {
-        Line { time, text: text.to_owned(), stream: 0 }
+    fn line(time: i64, text: &str) -> MarkedLine {
+        (Line { time, text: text.to_owned(), stream: 0 }, Mark::new(time, text, 0))
+    }
+
+    #[test]
+    fn unfinished_line_is_requested_from_its_start_without_repeating_later_lines() {
+        let lines = [line(12 * NANOS, "a"), line(20 * NANOS, "b"), line(10 * NANOS, "slow")];
+        let mut cursor = Cursor::default();
+        lines[..2].iter().for_each(|line| cursor.advance(line.1));
+        cursor.set_unfinished(Some(10 * NANOS));
+
+        let cursor = Cursor::parse(&cursor.encode()).unwrap();
+        assert_eq!(cursor.since(), 10);
+        assert_eq!(DuplicateFilter::new(&cursor).push(lines.to_vec()), lines[2..]);
+    }
+
+    #[test]
+    fn one_unexpected_line_does_not_repeat_the_others() {
+        let mut cursor = Cursor::default();
+        cursor.advance(line(2, "a").1);
+        let lines = vec![line(1, "rest of an older line"), line(2, "a"), line(3, "b")];
+        assert_eq!(DuplicateFilter::new(&cursor).push(lines), [line(3, "b")]);
     }
 
     #[test]
     fn truncated_log_is_forwarded_in_full() {
         let mut cursor = Cursor::default();
-        [line(1, "a"), line(2, "b")].iter().for_each(|line| cursor.advance(line));
+        [line(1, "a"), line(2, "b")].iter().for_each(|line| cursor.advance(line.1));
         let mut duplicates = DuplicateFilter::new(&cursor);
         assert_eq!(duplicates.push(vec![line(3, "c")]), []);
         assert_eq!(duplicates.finish(), [line(3, "c")]);
@@ -176,7 +263,7 @@ mod tests {
     #[test]
     fn duplicates_are_skipped_when_server_dropped_earlier_lines() {
         let mut cursor = Cursor::default();
-        [line(1, "run 0"), line(2, "run 1")].iter().for_each(|line| cursor.advance(line));
+        [line(1, "run 0"), line(2, "run 1")].iter().for_each(|line| cursor.advance(line.1));
         let mut duplicates = DuplicateFilter::new(&cursor);
         assert_eq!(duplicates.push(vec![line(2, "run 1")]), []);
         assert_eq!(duplicates.finish(), []);
@@ -210,19 +297,19 @@ mod tests {
             steps in proptest::collection::vec(-400_000_000_i64..900_000_000, 1..40), break_at in 0_usize..40, chunk_size in 1_usize..7,
         ) {
             let mut time = 10 * NANOS;
-            let all_lines: Vec<Line> = steps.iter().enumerate().map(|(n, step)| {
+            let all_lines: Vec<MarkedLine> = steps.iter().enumerate().map(|(n, step)| {
                 time += step;
                 line(time, &(n % 3).to_string())
             }).collect();
             let break_at = break_at.min(all_lines.len());
             let mut cursor = Cursor::default();
-            all_lines[..break_at].iter().for_each(|line| cursor.advance(line));
+            all_lines[..break_at].iter().for_each(|line| cursor.advance(line.1));
             let cursor = Cursor::parse(&cursor.encode()).unwrap();
-            let replayed: Vec<Line> = all_lines.iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect();
+            let replayed: Vec<MarkedLine> = all_lines.iter().filter(|line| line.0.time >= cursor.since() * NANOS).cloned().collect();
             let mut duplicates = DuplicateFilter::new(&cursor);
-            let mut received: Vec<Line> = replayed.chunks(chunk_size).flat_map(|lines| duplicates.push(lines.to_vec())).collect();
+            let mut received: Vec<MarkedLine> = replayed.chunks(chunk_size).flat_map(|lines| duplicates.push(lines.to_vec())).collect();
             received.extend(duplicates.finish());
-            prop_assert_eq!(received, all_lines[break_at..].iter().filter(|line| line.time >= cursor.since() * NANOS).cloned().collect::<Vec<_>>());
+            prop_assert_eq!(received, all_lines[break_at..].iter().filter(|line| line.0.time >= cursor.since() * NANOS).cloned().collect::<Vec<_>>());
         }
     }
 }

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cursor::{Cursor, DuplicateFilter};
+use super::cursor::{Cursor, DuplicateFilter, MarkedLine};
 use super::ownership::ForwardPermit;
 use super::watchdog::Watchdog;
 use super::{Batch, FollowerContext, RemoteLog};
@@ -21,7 +21,9 @@ use super::{Batch, FollowerContext, RemoteLog};
 /// The interval between capacity checks under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
 /// How long to wait for repeated lines, which normally arrive immediately.
-const DUPLICATE_WAIT: Duration = Duration::from_secs(2);
+const DUPLICATE_WAIT: Duration = Duration::from_secs(5);
+/// How long a stream must stay open to clear an earlier error without delivering a line.
+const RECOVERY_WAIT: Duration = Duration::from_secs(2);
 /// Attempts to read the last lines of a log that is no longer wanted.
 const DRAIN_ATTEMPTS: u32 = 4;
 /// The initial and maximum retry backoff.
@@ -38,12 +40,17 @@ pub(super) struct Follower<L> {
     pub error: Arc<Mutex<ClassifiedError>>,
     /// Whether that error makes `/-/healthy` fail.
     pub probe: Arc<Mutex<ProbeEffect>>,
-    /// Whether the log is no longer wanted. Every update, even to the same value, ends a retry backoff.
+    /// Whether the log is no longer wanted.
     pub is_removed: watch::Receiver<bool>,
+    /// See [`RemoteLog::revision`].
+    pub revision: watch::Receiver<String>,
     /// In a cluster, the permission to forward lines.
     pub permit: Option<ForwardPermit>,
     /// The previous follower's task.
     pub previous_task: Option<JoinHandle<()>>,
+    /// The lines inside which a response ended, at most one for each stream. They are forwarded as they are
+    /// only if the server cannot deliver them again.
+    pub unfinished: Vec<MarkedLine>,
 }
 
 /// Why reading stopped.
@@ -59,7 +66,16 @@ enum ReadEnd {
 impl<L: RemoteLog> Follower<L> {
     /// Runs until the log is gone or no longer wanted, then clears its error.
     pub async fn run(mut self) {
-        self.follow().await;
+        if let Some(previous_task) = self.previous_task.take() {
+            let _ = previous_task.await; // it was aborted
+        }
+        let mut cursor = self.ledger.end();
+        self.follow(&mut cursor).await;
+
+        if !self.unfinished.is_empty() && self.log.is_finished().await && self.wait_for_permit().await {
+            let lines = std::mem::take(&mut self.unfinished);
+            self.forward(lines, Batch::default(), &mut cursor);
+        }
         self.clear_error();
     }
 
@@ -67,19 +83,18 @@ impl<L: RemoteLog> Follower<L> {
         *self.error.lock() = ClassifiedError::default();
     }
 
-    async fn follow(&mut self) {
-        if let Some(previous_task) = self.previous_task.take() {
-            let _ = previous_task.await; // it was aborted
-        }
-        let mut cursor = self.ledger.end();
-        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF, Jitter::None);
+    async fn follow(&mut self, cursor: &mut Cursor) {
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF, Jitter::Equal);
         let mut attempts_left = DRAIN_ATTEMPTS;
         let mut watchdog = Watchdog::default();
+        let mut is_last_read = false;
         loop {
-            let end = match self.log.open(&cursor).await {
-                Ok(Some(open)) => {
+            self.log.set_revision(&self.revision.borrow_and_update());
+            let end = match self.log.open(cursor).await {
+                Ok(Some(mut open)) => {
                     let opened = Instant::now();
-                    let end = self.read(open, &mut cursor, &mut watchdog).await;
+                    let end = self.read(&mut open, cursor, &mut watchdog).await;
+                    self.log.close(open);
                     if opened.elapsed() > MAX_BACKOFF {
                         backoff.reset();
                     }
@@ -90,13 +105,21 @@ impl<L: RemoteLog> Follower<L> {
             };
             match end {
                 ReadEnd::Removed => return,
+                ReadEnd::Finished if is_last_read => return,
                 ReadEnd::Finished => {
                     self.clear_error();
                     let has_more = tokio::select! {
-                        has_more = self.log.wait_for_more() => has_more,
-                        () = wait_for_removal(&mut self.is_removed) => false,
+                        has_more = self.log.wait_for_more() => Some(has_more),
+                        Ok(()) = self.revision.changed() => Some(true),
+                        () = wait_for_removal(&mut self.is_removed) => None,
+                        acknowledged = wait_for_loss(&self.ledger) => {
+                            self.rewind(cursor, acknowledged);
+                            Some(true)
+                        }
                     };
-                    if !has_more {
+                    // A container may have run once more before it stopped being a target.
+                    is_last_read = has_more.is_none() && self.log.is_finished().await;
+                    if !has_more.unwrap_or(is_last_read) {
                         return;
                     }
                 }
@@ -111,31 +134,49 @@ impl<L: RemoteLog> Follower<L> {
                     }
                     tokio::select! {
                         () = sleep(backoff.next_delay()) => {}
+                        Ok(()) = self.revision.changed() => backoff.reset(),
                         Ok(()) = self.is_removed.changed() => backoff.reset(),
                     }
                 }
             }
-            cursor = self.ledger.take_lost().unwrap_or(cursor);
+            if let Some(acknowledged) = self.ledger.take_lost() {
+                self.rewind(cursor, acknowledged);
+            }
         }
     }
 
-    async fn read(&mut self, mut open: L::Open, cursor: &mut Cursor, watchdog: &mut Watchdog) -> ReadEnd {
+    /// Returns to the position before lines that were lost downstream.
+    fn rewind(&mut self, cursor: &mut Cursor, acknowledged: Cursor) {
+        *cursor = acknowledged;
+        self.log.rewind();
+    }
+
+    async fn wait_for_capacity(&self) {
+        while self.shared.outputs().capacity(()) != Capacity::Available
+            || !memory::budget().admits_input()
+            || self.ledger.is_paused()
+        {
+            sleep(BACKPRESSURE_RETRY).await;
+        }
+    }
+
+    async fn read(&mut self, open: &mut L::Open, cursor: &mut Cursor, watchdog: &mut Watchdog) -> ReadEnd {
         watchdog.on_open(cursor);
         let mut duplicates = DuplicateFilter::new(cursor);
         let mut was_removed = false;
+        let mut unfinished_since = None;
+        let mut is_inside_line = false;
         loop {
-            while self.shared.outputs().capacity(()) != Capacity::Available
-                || !memory::budget().admits_input()
-                || self.ledger.is_paused()
-            {
-                sleep(BACKPRESSURE_RETRY).await;
-            }
+            self.wait_for_capacity().await;
             let has_error =
                 L::OPEN_REACHES_SERVER && !watchdog.is_failing() && !self.error.lock().message.is_empty();
-            let read_timeout =
-                if duplicates.is_buffering() || has_error { DUPLICATE_WAIT } else { watchdog.timeout() };
+            let read_timeout = match (duplicates.is_buffering(), has_error) {
+                (true, _) => DUPLICATE_WAIT,
+                (false, true) => RECOVERY_WAIT,
+                (false, false) => watchdog.timeout(),
+            };
             let read = tokio::select! {
-                read = timeout(read_timeout, L::read(&mut open)) => Some(read),
+                read = timeout(read_timeout, L::read(open)) => Some(read),
                 () = wait_for_removal(&mut self.is_removed), if !was_removed => None,
             };
             let Some(read) = read else {
@@ -143,9 +184,10 @@ impl<L: RemoteLog> Follower<L> {
                 // Read the last lines of a terminated container even if it is no longer a target.
                 if self.log.is_finished().await { continue } else { return ReadEnd::Removed }
             };
-            let (batch, is_finished) = match read {
+            let is_finished = matches!(read, Ok(Ok(None)));
+            let (lines, batch) = match read {
                 Err(_) if !duplicates.is_buffering() && !has_error => {
-                    let Err(error) = watchdog.check(&mut self.log, L::newest_received_time(&open)).await
+                    let Err(error) = watchdog.check(&mut self.log, L::newest_received_time(open)).await
                     else {
                         continue;
                     };
@@ -157,24 +199,30 @@ impl<L: RemoteLog> Follower<L> {
                     self.clear_error(); // the stream is healthy but idle
                     continue;
                 }
-                Err(_) => (duplicates.finish().into(), false),
-                Ok(Ok(Some(batch))) => {
-                    watchdog.on_lines(batch.lines.len());
-                    (Batch { lines: duplicates.push(batch.lines), ..batch }, false)
+                // The response was cut, so the buffered lines may be repeats. They are requested again.
+                Ok(Ok(None)) if is_inside_line => return ReadEnd::Finished,
+                Err(_) | Ok(Ok(None)) => {
+                    (duplicates.finish(), Batch { unfinished_since, ..Batch::default() })
                 }
-                Ok(Ok(None)) => (duplicates.finish().into(), true),
+                Ok(Ok(Some(mut batch))) => {
+                    watchdog.on_lines(batch.lines.len());
+                    unfinished_since = batch.unfinished_since;
+                    is_inside_line = !batch.unfinished.is_empty();
+                    self.forget_redelivered(&batch);
+                    (duplicates.push(batch.take_marked_lines()), batch)
+                }
                 Ok(Err(error)) => return ReadEnd::Retry(error),
             };
-            if !batch.lines.is_empty() && !self.wait_for_permit().await {
+            if !lines.is_empty() && !self.wait_for_permit().await {
                 return ReadEnd::Removed;
             }
             self.clear_error();
-            self.forward(&batch, cursor);
+            self.forward(lines, batch, cursor);
             if is_finished {
                 return ReadEnd::Finished;
             }
             if let Some(acknowledged) = self.ledger.take_lost() {
-                *cursor = acknowledged;
+                self.rewind(cursor, acknowledged);
                 return ReadEnd::Retry("lines were lost downstream".into());
             }
         }
@@ -194,20 +242,50 @@ impl<L: RemoteLog> Follower<L> {
         true
     }
 
-    fn forward(&self, batch: &Batch, cursor: &mut Cursor) {
-        if batch.lines.is_empty() && batch.token.is_none() {
+    /// Drops the unfinished lines that the server has delivered again.
+    fn forget_redelivered(&mut self, batch: &Batch) {
+        let received = || batch.lines.iter().chain(batch.unfinished.iter().map(|(line, _)| line));
+        self.unfinished
+            .retain(|(held, _)| !received().any(|line| (line.stream, line.time) == (held.stream, held.time)));
+    }
+
+    /// Forwards `lines` with the streams and the position of `batch`, and keeps its unfinished lines.
+    fn forward(&mut self, mut lines: Vec<MarkedLine>, mut batch: Batch, cursor: &mut Cursor) {
+        // The server may have continued without an unfinished line, for example with a newer run.
+        let is_passed = |(held, _): &mut MarkedLine| {
+            let mut later = lines.iter().chain(&batch.unfinished);
+            later.any(|(line, _)| line.stream == held.stream && line.time > held.time)
+        };
+        let passed: Vec<MarkedLine> = self.unfinished.extract_if(.., is_passed).collect();
+        lines.splice(..0, passed);
+        self.unfinished.append(&mut batch.unfinished);
+        if lines.is_empty() && batch.token.is_none() {
             return;
         }
+
         // A part of a list may have no position of its own.
         if batch.streams.is_empty() || batch.token.is_some() {
-            batch.lines.iter().for_each(|line| cursor.advance(line));
-            cursor.token = batch.token.clone().unwrap_or_default();
+            lines.iter().for_each(|(_, mark)| cursor.advance(*mark));
+            cursor.set_unfinished(batch.unfinished_since);
+            cursor.token = batch.token.take().unwrap_or_default();
         }
+        batch.lines = lines.into_iter().map(|(line, _)| line).collect();
         let receipt = self.ledger.receipt(cursor.clone());
         batch.send(&self.shared.outputs(), &self.streams, &receipt);
         self.shared.lines.inc_by(batch.lines.len() as u64);
         receipt.acknowledge();
     }
+}
+
+/// Waits until forwarded lines are lost downstream, and returns the position before them.
+async fn wait_for_loss(ledger: &Ledger<Cursor>) -> Cursor {
+    while !ledger.is_acknowledged() {
+        sleep(MIN_BACKOFF).await;
+        if let Some(acknowledged) = ledger.take_lost() {
+            return acknowledged;
+        }
+    }
+    std::future::pending().await
 }
 
 /// Waits until the log is no longer wanted.
@@ -304,7 +382,9 @@ mod tests {
                 probe: Arc::default(),
                 is_removed,
                 permit: None,
+                revision: watch::channel(String::new()).1,
                 previous_task: None,
+                unfinished: Vec::new(),
             };
             tokio::spawn(follower.run());
             Self { lines, capacity, ledger, _is_removed: remove }

@@ -4,8 +4,10 @@
 #[cfg(test)]
 mod cluster_tests;
 mod cursor;
+mod damage;
 mod follower;
 mod handover;
+mod limiter;
 mod ownership;
 mod peer_positions;
 mod position_store;
@@ -29,7 +31,11 @@ use prometheus::IntCounter;
 use syntax::Block;
 
 use crate::LogsReceiver;
-pub use cursor::Cursor;
+#[cfg(test)]
+pub(crate) use cursor::DuplicateFilter;
+pub use cursor::{Cursor, Mark, MarkedLine};
+pub(crate) use damage::tail_after_damage;
+pub(crate) use limiter::RequestLimiter;
 pub use remote_source::RemoteSource;
 
 /// A line of a log.
@@ -58,6 +64,19 @@ pub struct Batch {
     pub streams: Vec<Labels>,
     /// The server's position token after the last line, if it supports one.
     pub token: Option<Box<str>>,
+    /// The marks of the lines, or none if each line was received in one piece.
+    pub marks: Vec<Mark>,
+    /// The time of the oldest line that has begun and not ended.
+    pub unfinished_since: Option<i64>,
+    /// The lines inside which the response has ended. They may continue.
+    pub unfinished: Vec<MarkedLine>,
+}
+
+impl FromIterator<MarkedLine> for Batch {
+    fn from_iter<I: IntoIterator<Item = MarkedLine>>(lines: I) -> Self {
+        let (lines, marks) = lines.into_iter().unzip();
+        Self { lines, marks, ..Self::default() }
+    }
 }
 
 impl From<Vec<Line>> for Batch {
@@ -67,6 +86,14 @@ impl From<Vec<Line>> for Batch {
 }
 
 impl Batch {
+    /// Removes the lines, and pairs each with its mark.
+    pub(crate) fn take_marked_lines(&mut self) -> Vec<MarkedLine> {
+        if self.marks.is_empty() {
+            self.marks = self.lines.iter().map(Mark::from).collect();
+        }
+        std::mem::take(&mut self.lines).into_iter().zip(std::mem::take(&mut self.marks)).collect()
+    }
+
     /// Forwards the lines. `streams` is used if the batch has none of its own.
     pub(crate) fn send(&self, next: &Fanout<Logs>, streams: &[Labels], receipt: &Receipt) {
         if self.lines.is_empty() {
@@ -110,14 +137,30 @@ pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
     /// Waits for lines; `None` at the end. Cancel-safe.
     fn read(open: &mut Self::Open) -> impl Future<Output = Result<Option<Batch>, ClassifiedError>> + Send;
 
-    /// Changes when discovery sees that the log may have become available. That ends a retry backoff.
+    /// Takes note of how a stream has ended.
+    fn close(&mut self, _open: Self::Open) {}
+
+    /// Takes note that the next cursor is before lines that were already read.
+    fn rewind(&mut self) {}
+
+    /// Changes when discovery sees that the log may have more lines. That ends any wait for the next request,
+    /// and starts a follower again that has ended.
     fn revision(&self) -> &str {
         ""
     }
 
+    /// Sets the revision of a log that is being followed.
+    fn set_revision(&mut self, _revision: &str) {}
+
     /// The time of the newest line that the stream has yielded or filtered out.
     fn newest_received_time(_open: &Self::Open) -> Option<i64> {
         None
+    }
+
+    /// Whether [`RemoteLog::fetch_newest_time`] may be called now. The check `is_urgent` if the stream was
+    /// busy or has failed.
+    fn may_check(&self, _is_urgent: bool) -> bool {
+        true
     }
 
     /// Requests the time of the log's newest line, to detect a stalled stream. `None` if it is unknown; an
@@ -127,11 +170,12 @@ pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
     }
 
     /// After the log has ended, waits until there may be more lines. Returns false if there never will be.
+    /// Cancel-safe.
     fn wait_for_more(&mut self) -> impl Future<Output = bool> + Send {
         ready(true)
     }
 
-    /// Whether the log has ended for good.
+    /// Whether the log has an end up to which it can be read.
     fn is_finished(&mut self) -> impl Future<Output = bool> + Send {
         ready(false)
     }

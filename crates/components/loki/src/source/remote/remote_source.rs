@@ -58,7 +58,7 @@ pub struct RemoteSource<R: Remote> {
     last_cleanup: Instant,
 }
 
-/// A followed log. It stays after the log has ended for good, so that it is not restarted.
+/// A followed log. It stays after the log has ended, so that only a new revision restarts it.
 struct FollowedLog {
     task: Option<JoinHandle<()>>,
     ledger: Arc<Ledger<Cursor>>,
@@ -66,7 +66,7 @@ struct FollowedLog {
     /// The key whose lease permits the follower to forward lines, while the log is shared.
     cluster_key: Option<u64>,
     /// See [`super::RemoteLog::revision`].
-    revision: String,
+    revision: watch::Sender<String>,
     error: Arc<Mutex<ClassifiedError>>,
     probe: Arc<Mutex<ProbeEffect>>,
     remove: watch::Sender<bool>,
@@ -239,11 +239,13 @@ impl<R: Remote> RemoteSource<R> {
         for key in owned {
             let current = (&self.discovered[&key].streams, self.ownership.cluster_key(&key));
             match previous.remove(&key) {
-                Some(mut running) if can_reuse && (&running.streams, running.cluster_key) == current => {
+                Some(running) if can_reuse && (&running.streams, running.cluster_key) == current => {
                     let revision = self.discovered[&key].log.revision();
-                    if running.revision != revision {
-                        revision.clone_into(&mut running.revision);
-                        running.remove.send_replace(false);
+                    let has_changed = *running.revision.borrow() != revision;
+                    // The task has dropped its receiver if it has ended.
+                    if has_changed && running.revision.send(revision.to_owned()).is_err() {
+                        self.start(key, Some(running));
+                        continue;
                     }
                     self.running.insert(key, running);
                 }
@@ -349,7 +351,8 @@ impl<R: Remote> RemoteSource<R> {
     /// after a label change.
     fn start(&mut self, key: String, replaced: Option<FollowedLog>) {
         let Some(LogTarget { streams, log, .. }) = self.discovered.get(&key) else { return };
-        let (streams, revision, log) = (streams.clone(), log.revision().to_owned(), log.clone());
+        let (streams, revision, log) =
+            (streams.clone(), watch::Sender::new(log.revision().to_owned()), log.clone());
         let mut replaced = replaced.or_else(|| self.draining.remove(&key));
         let stored = self.stored_cursor(&key);
         let cursor =
@@ -370,8 +373,10 @@ impl<R: Remote> RemoteSource<R> {
             error: Arc::clone(&error),
             probe: Arc::clone(&probe),
             is_removed: remove.subscribe(),
+            revision: revision.subscribe(),
             permit: self.ownership.permit(&key),
             previous_task: replaced.as_mut().and_then(FollowedLog::abort),
+            unfinished: Vec::new(),
         };
         let task = Some(component::spawn(follower.run()));
         let cluster_key = self.ownership.cluster_key(&key);

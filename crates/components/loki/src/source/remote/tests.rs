@@ -78,7 +78,9 @@ fn follower<L>(log: L, lines: &CollectedLines, is_removed: &watch::Sender<bool>)
         probe: Arc::default(),
         is_removed: is_removed.subscribe(),
         permit: None,
+        revision: watch::channel(String::new()).1,
         previous_task: None,
+        unfinished: Vec::new(),
     }
 }
 
@@ -190,11 +192,14 @@ impl RemoteLog for WaitingLog {
 async fn discovery_update_ends_backoff_of_a_waiting_container() {
     let (log, lines, is_removed) =
         (WaitingLog::default(), CollectedLines::default(), watch::Sender::new(false));
-    tokio::spawn(follower(log.clone(), &lines, &is_removed).run());
-    // The next retry is due at 61 s.
+    let revision = watch::Sender::new(String::new());
+    tokio::spawn(
+        Follower { revision: revision.subscribe(), ..follower(log.clone(), &lines, &is_removed) }.run(),
+    );
+    // The retries are now at least 15 s apart.
     sleep(Duration::from_secs(40)).await;
     *log.0.lock() = true;
-    is_removed.send_replace(false);
+    revision.send_replace("containerd://1".to_owned());
     sleep(Duration::from_secs(1)).await;
     assert_eq!(lines.len(), 1);
 }

@@ -15,6 +15,8 @@ use super::{Cursor, RemoteLog};
 /// no stall, and shrinks with each line, so that quiet logs cause few requests.
 const MIN_INTERVAL: Duration = Duration::from_secs(5);
 const MAX_INTERVAL: Duration = Duration::from_secs(120);
+/// A stream that falls silent after this many lines is likely to have met a rotation.
+const BUSY_LINES: usize = 64;
 /// The timeout of a check.
 const TIMEOUT: Duration = Duration::from_secs(15);
 /// How long a line that a check has found may take to arrive on the stream.
@@ -32,11 +34,19 @@ pub(super) struct Watchdog {
     reopened_for: Option<i64>,
     /// The reopened stream has stalled too, or the server has not responded.
     is_failing: bool,
+    lines_since_check: usize,
 }
 
 impl Default for Watchdog {
     fn default() -> Self {
-        Self { interval: MIN_INTERVAL, since: 0, expected: None, reopened_for: None, is_failing: false }
+        Self {
+            interval: MIN_INTERVAL,
+            since: 0,
+            expected: None,
+            reopened_for: None,
+            is_failing: false,
+            lines_since_check: 0,
+        }
     }
 }
 
@@ -50,6 +60,7 @@ impl Watchdog {
     /// Records that the stream has delivered lines.
     pub fn on_lines(&mut self, lines: usize) {
         (self.expected, self.is_failing) = (None, false);
+        self.lines_since_check += lines;
         self.interval = self.interval.mul_f64(0.9_f64.powi(lines.min(64) as i32)).max(MIN_INTERVAL);
     }
 
@@ -68,7 +79,7 @@ impl Watchdog {
         self.is_failing
     }
 
-    /// Checks a silent stream. `on_lines` is the time of its newest line.
+    /// Checks a silent stream. `received` is the time of its newest line.
     ///
     /// # Errors
     /// The stream must be reopened. The message is empty unless the component's health should show it.
@@ -88,6 +99,12 @@ impl Watchdog {
             let message = "the log stream delivers no lines although the server has newer ones; reconnecting";
             return Err(if self.is_failing { message.into() } else { ClassifiedError::default() });
         }
+        if !log.may_check(self.is_failing || self.lines_since_check >= BUSY_LINES) {
+            self.interval = (self.interval * 2).min(MAX_INTERVAL);
+            return Ok(());
+        }
+        self.lines_since_check = 0;
+
         // Boxed, so that the task of each followed log does not reserve memory for a request.
         let newest = timeout(TIMEOUT, Box::pin(log.fetch_newest_time())).await;
         let newest = newest.unwrap_or_else(|_| {
