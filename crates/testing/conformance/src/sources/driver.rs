@@ -35,8 +35,10 @@ pub(super) struct Held {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum AtStop {
     Forwarded,
-    /// The stored position stays before it.
-    ReadAgain,
+    /// The stored position stays before it. Only these bytes end it, because the server keeps it meanwhile.
+    ReadAgain {
+        end: &'static [u8],
+    },
 }
 
 /// A malformed or oversized item.

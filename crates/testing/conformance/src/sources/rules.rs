@@ -56,8 +56,9 @@ fn held_record_survives_a_stop(case: Case<'_>) -> Result<(), Unverified> {
     run.wait_for("first")?;
     run.stop()?;
 
-    if held.at_stop == AtStop::ReadAgain {
+    if let AtStop::ReadAgain { end } = held.at_stop {
         run.restart()?;
+        run.send(&[end])?;
         run.wait_for(HELD)?;
         run.stop()?;
     } else if case.driver.input.keeps_records().is_ok() {
@@ -72,6 +73,9 @@ fn held_record_survives_a_stop(case: Case<'_>) -> Result<(), Unverified> {
 
 fn held_record_is_forwarded_when_idle(case: Case<'_>) -> Result<(), Unverified> {
     let held = case.driver.held?;
+    if held.at_stop != AtStop::Forwarded {
+        return Err(Exemption("the server marks the end of each line, so a timeout would split it").into());
+    }
     let mut run = Run::start(case, Timeouts::Short)?;
 
     run.send(&[&(held.record)()])?;

@@ -113,7 +113,7 @@ pub(super) const DRIVERS: &[Driver] = &[
                 forward_to = $LOGS
             }"#,
         record: items::first_line,
-        held: Ok(Held { record: items::docker_piece, at_stop: AtStop::ReadAgain }),
+        held: Ok(Held { record: items::docker_piece, at_stop: AtStop::ReadAgain { end: b"\n" } }),
         invalid: Ok(Invalid {
             item: items::oversized_line,
             counter: "collector_source_docker_incomplete_lines_total",
