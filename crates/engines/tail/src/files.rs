@@ -14,6 +14,7 @@ use model::Labels;
 use model::flow::{Capacity, Consume, Downstream as _};
 use model::logs::Logs;
 
+use crate::aliases::move_readers;
 use crate::bundle::Bundle;
 use crate::content::Buffer;
 use crate::follow::{Follower, TargetLabels, unix_nanos};
@@ -72,6 +73,8 @@ pub struct FileState<'a> {
     pub last_read_ms: i64,
     /// Whether the path does not exist.
     pub is_missing: bool,
+    /// Whether the file is read under another path, as a link or a rotated file is.
+    pub is_alias: bool,
     /// The reason why the file is not being read.
     pub error: Option<&'a ReadProblem>,
     /// A problem with the file's encoding or line endings.
@@ -277,7 +280,10 @@ impl TailedFiles {
             unseen.import(&follower.path, &follower.target_labels.key, &is_target);
         }
 
-        followers.iter_mut().for_each(|follower| follower.is_new = false);
+        for follower in followers.iter_mut().filter(|follower| follower.is_new) {
+            follower.is_new = false;
+            follower.examine_link();
+        }
     }
 
     /// Polls the files that are due and forwards their new lines. Returns the delay until the next round.
@@ -351,7 +357,10 @@ impl TailedFiles {
     }
 
     fn end_round(&mut self, now: Instant, observer: &mut dyn Observer) {
+        let removed = self.draining.values_mut().map(|draining| &mut draining.follower);
+        move_readers(&mut self.followers, removed, &mut self.index);
         self.update_positions();
+
         let mut removed_paths = HashSet::new();
         // Keep followers with unacknowledged lines, which the next follower of the path would otherwise read
         // again.
@@ -432,6 +441,7 @@ impl TailedFiles {
             unread_bytes: follower.unread_bytes(),
             last_read_ms: follower.last_read / 1_000_000,
             is_missing: follower.is_missing,
+            is_alias: follower.awaited_position().is_some(),
             error: follower.problem.as_deref(),
             text_problem: follower.text_problem,
         })
@@ -449,13 +459,13 @@ impl TailedFiles {
     }
 }
 
-/// Returns the followers that are due, with shorter paths first if any is new. `app.log` recognizes
+/// Returns the followers that are due, with preferred paths first if any is new. `app.log` recognizes
 /// `app.log.1` as its copy, which would otherwise look like a new file.
 fn due(followers: &mut HashTable<Box<Follower>>, now: Instant) -> impl Iterator<Item = &mut Box<Follower>> {
     let mut due: Vec<_> =
         followers.iter_mut().filter(|follower| follower.has_more || follower.next_poll <= now).collect();
     if due.iter().any(|follower| follower.readers.is_empty()) {
-        due.sort_unstable_by_key(|follower| follower.path.len());
+        due.sort_unstable_by(|a, b| a.rank().cmp(&b.rank()));
     }
     due.into_iter()
 }

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use model::Labels;
 use platform::fs::Stat;
 
+use crate::aliases::is_rotation;
 use crate::archive::{Original, find_original};
 use crate::content::{FileContent, Fingerprint, Format, SIGNATURE_LEN};
 use crate::generations::{self, FileId};
@@ -21,6 +22,7 @@ use crate::position_index::{PositionClaim, PositionIndex, PositionLookup};
 use crate::reader::{FileReader, PollRound, open_files};
 use crate::recovery::{OpenedFile, Recovery, recover};
 use crate::skipped::{ReadProblem, SkipReason, SkippedFile};
+use crate::slots::Slot;
 use crate::start::{last_line_offset, start_position};
 
 /// How long a renamed file is still read, because writers may keep it open.
@@ -67,6 +69,8 @@ pub(crate) struct Follower {
     pub is_targeted: bool,
     /// Whether no round has run since the path became a target.
     pub is_new: bool,
+    /// Whether the path was a symbolic link when it was last examined.
+    is_link: bool,
 }
 
 impl Follower {
@@ -87,6 +91,7 @@ impl Follower {
             has_more: false,
             is_targeted: true,
             is_new: true,
+            is_link: false,
         }
     }
 
@@ -108,6 +113,35 @@ impl Follower {
     /// Re-examines a skipped file, because another follower may have released it.
     pub fn recheck_skipped(&mut self, index: &PositionIndex) {
         self.skipped.take_if(|skipped| skipped.needs_recheck(index));
+    }
+
+    /// Orders the paths of one file by preference: symbolic links last, and then by length and name.
+    pub fn rank(&self) -> (bool, usize, &str) {
+        (self.is_link, self.path.len(), &self.path)
+    }
+
+    /// Updates [`Self::rank`].
+    pub fn examine_link(&mut self) {
+        self.is_link = Path::new(&*self.path).is_symlink();
+    }
+
+    /// Returns the position of the file at the path, if the reader of another path holds it.
+    pub fn awaited_position(&self) -> Option<Slot> {
+        match self.skipped.as_ref()?.reason {
+            SkipReason::Held(slot) => Some(slot),
+            _ => None,
+        }
+    }
+
+    /// Continues the reader of another path, whose file this path refers to.
+    pub fn take_over(&mut self, mut reader: FileReader, index: &mut PositionIndex) {
+        if reader.claim.path != self.path {
+            index.rename(&mut reader.claim, &self.path, &self.target_labels.key, &reader.mark);
+        }
+        reader.rotated_at = None;
+        self.skipped = None;
+        self.has_more = true;
+        self.readers.push_back(reader);
     }
 
     /// Returns the inode of the file at the path, if that file is not being read.
@@ -336,7 +370,7 @@ impl Follower {
             return Ok(());
         }
         self.last_growth = now;
-
+        self.examine_link();
         let format = options.format_of(&path);
         let mut content = self.open(metadata, format)?;
         let head = content.head()?;
@@ -380,11 +414,14 @@ impl Follower {
         self.deferred_since = None;
 
         match position {
-            PositionLookup::Held => self.skip(metadata, SkipReason::Held),
-            PositionLookup::Idle(claim, mut mark) => {
+            PositionLookup::Held(slot) => self.skip(metadata, SkipReason::Held(slot)),
+            PositionLookup::Idle(mut claim, mut mark) => {
                 if format.is_none() {
                     // A copy can end before the offset that was read in its original.
                     mark.acknowledged = mark.acknowledged.min(metadata.len());
+                    if claim.path != path && !is_rotation(&claim.path, &path) {
+                        index.rename(&mut claim, &path, &self.target_labels.key, &mark);
+                    }
                     mark.is_done &= claim.path != path;
                 }
                 self.add_reader(current.content, claim, mark, options);

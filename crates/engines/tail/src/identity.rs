@@ -13,6 +13,7 @@ use std::time::Duration;
 use platform::fs::Stat;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::aliases::has_rotated_file_name;
 use crate::content::{Buffer, FileContent};
 use crate::generations::{self, FileId, Generation};
 use crate::mark::Mark;
@@ -155,7 +156,11 @@ impl CurrentFile {
         labels: &str,
         path: &str,
     ) -> io::Result<PositionLookup> {
-        let result = index.find(labels, path, self.id, &mut |mark| self.matches(mark))?;
+        let mut result = index.find(labels, path, self.id, &mut |mark| self.matches(mark))?;
+        if matches!(&result, PositionLookup::Idle(claim, mark) if self.reuses_inode(path, &claim.path, mark))
+        {
+            result = PositionLookup::NotFound;
+        }
 
         // Deleting or compressing a file frees its inode for the next file, which may have the same header.
         // The position of an archive is done even though the archive still exists.
@@ -180,6 +185,16 @@ impl CurrentFile {
         index.record_move(claim.slot, labels, self.id);
         index.positions.set(claim.slot, &mark.encode());
         Ok(PositionLookup::Idle(claim, mark))
+    }
+
+    /// Whether this file, at `path`, has only the inode and the header of the file that was read at
+    /// `stored_path`. A rename keeps the creation time, but a rotation may make a copy.
+    fn reuses_inode(&self, path: &str, stored_path: &str, mark: &Mark) -> bool {
+        stored_path != path
+            && matches!(self.content, FileContent::Plain(_))
+            && (1..=MAX_HEADER).contains(&mark.checkpoint.end)
+            && self.created.is_some_and(|created| created > mark.modified.max(mark.newest_time))
+            && !has_rotated_file_name(stored_path, path)
     }
 
     /// The latest position of this path, if this file matches it and the original no longer exists.

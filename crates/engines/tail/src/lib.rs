@@ -4,6 +4,7 @@
 //! The crate has no threads or tasks. The caller repeatedly runs a round on [`TailedFiles`], which polls the
 //! files that are due and forwards their new lines.
 
+mod aliases;
 mod archive;
 mod bookmark;
 mod bundle;

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use hashbrown::{HashMap, HashSet};
 
+use crate::content::Fingerprint;
 use crate::generations::FileId;
 use crate::mark::Mark;
 use crate::positions::{PositionEntry, Positions};
@@ -37,7 +38,7 @@ struct Record {
 /// A reader's exclusive claim on a position.
 pub(crate) struct PositionClaim {
     pub slot: Slot,
-    /// The path under which it was first read.
+    /// The path that its lines are labeled with. A rotation does not change it.
     pub path: Arc<str>,
     _reader: Arc<()>,
 }
@@ -45,7 +46,7 @@ pub(crate) struct PositionClaim {
 /// The result of a position lookup.
 pub(crate) enum PositionLookup {
     /// Another reader holds the position.
-    Held,
+    Held(Slot),
     Idle(PositionClaim, Mark),
     NotFound,
 }
@@ -123,6 +124,19 @@ impl PositionIndex {
         (record.inode, record.device) = (id.inode, Some(id.device));
     }
 
+    /// Moves a position to another path. The previous path keeps the times at which it was last read, so
+    /// that its next file counts as new and its rotated files are found.
+    pub fn rename(&mut self, claim: &mut PositionClaim, path: &str, labels: &str, mark: &Mark) {
+        let previous = claim.slot;
+        let device = self.records.get(previous).and_then(|record| record.device).unwrap_or_default();
+        *claim = self.add(path, labels, mark, FileId { device, inode: mark.inode });
+
+        let mut times = Mark::new(0, Fingerprint::default(), 0, mark.newest_time);
+        (times.modified, times.is_done) = (mark.modified, true);
+        self.record_move(previous, labels, FileId { device, inode: 0 });
+        self.positions.set(previous, &times.encode());
+    }
+
     /// Reserves a position for a reader.
     pub fn claim(&mut self, slot: Slot) -> PositionClaim {
         let reader = Arc::new(());
@@ -194,7 +208,7 @@ impl PositionIndex {
                 continue;
             }
             if self.is_held(slot) {
-                return Ok(PositionLookup::Held);
+                return Ok(PositionLookup::Held(slot));
             }
             if let Some(record) = self.records.get_mut(slot) {
                 record.device = Some(id.device);
@@ -205,12 +219,14 @@ impl PositionIndex {
     }
 
     /// Returns whether a record with this inode can belong to this file. If its device is unknown and its own
-    /// path still refers to that inode, it belongs to the file at that path.
+    /// path still refers to that inode, it belongs to the file at that path, which may be a link to this one.
     fn may_belong_to(&self, slot: Slot, path: &str, id: FileId) -> bool {
         let Some(record) = self.records.get(slot) else { return false };
         let stored_path = self.path(slot);
+        let is_other_file = |stored: FileId| stored.inode == id.inode && stored != id;
+        let stored_file = || platform::fs::stat(stored_path).map(|metadata| FileId::from_metadata(&metadata));
         record.device.map_or_else(
-            || stored_path == path || !has_inode(stored_path, id.inode),
+            || stored_path == path || !stored_file().is_ok_and(is_other_file),
             |device| device == id.device,
         )
     }
@@ -290,7 +306,7 @@ mod tests {
         let mut index = PositionIndex::new(Positions::open(dir.path()).unwrap(), SystemTime::now());
         let id = |device| FileId { device, inode: 7 };
         let claim = index.add("/a", "l", &Mark::new(7, Fingerprint::from_bytes(b""), 0, 0), id(1));
-        assert!(matches!(find(&mut index, "/b", id(1)), PositionLookup::Held), "the file is held open");
+        assert!(matches!(find(&mut index, "/b", id(1)), PositionLookup::Held(_)), "the file is held open");
         assert!(matches!(find(&mut index, "/b", id(2)), PositionLookup::NotFound), "on another device");
         drop(claim);
         assert!(matches!(find(&mut index, "/a", id(1)), PositionLookup::NotFound), "the file was empty");

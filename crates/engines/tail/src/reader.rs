@@ -302,7 +302,6 @@ impl FileReader {
             self.text_problem = Some(TextProblem::InvalidBytes);
         }
         let entries = text.entries(time, round.options.keeps_carriage_returns);
-        // Lines keep the name under which their file was first read.
         let mut stream = labels.to_builder();
         stream.set(round.options.path_label, &self.claim.path);
         if let Some(name) = round.options.offset_label {

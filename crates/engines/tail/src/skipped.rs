@@ -50,7 +50,7 @@ pub(crate) struct SkippedFile {
 /// Why a file is skipped.
 pub(crate) enum SkipReason {
     /// The reader of another path holds the file's position.
-    Held,
+    Held(Slot),
     /// The file is an archive of a log whose reader holds this position.
     OriginalIsHeld(Slot),
     /// The file cannot be read with the current options.
@@ -65,7 +65,7 @@ impl SkippedFile {
     pub fn problem(&self) -> Option<&ReadProblem> {
         match &self.reason {
             SkipReason::Unreadable(problem) | SkipReason::Incomplete(problem) => Some(problem),
-            SkipReason::Held | SkipReason::OriginalIsHeld(_) | SkipReason::Finished => None,
+            SkipReason::Held(_) | SkipReason::OriginalIsHeld(_) | SkipReason::Finished => None,
         }
     }
 
@@ -73,7 +73,7 @@ impl SkippedFile {
     /// decompresses it, so that must not be repeated without need.
     pub fn needs_recheck(&self, index: &PositionIndex) -> bool {
         match self.reason {
-            SkipReason::Held | SkipReason::Unreadable(_) => true,
+            SkipReason::Held(_) | SkipReason::Unreadable(_) => true,
             SkipReason::OriginalIsHeld(slot) => !index.is_held(slot),
             SkipReason::Finished | SkipReason::Incomplete(_) => false,
         }

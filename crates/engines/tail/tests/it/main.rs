@@ -4,6 +4,8 @@
 
 mod acknowledgement;
 mod identity;
+#[cfg(unix)]
+mod names;
 mod poll_interval;
 mod randomized;
 mod recovery;

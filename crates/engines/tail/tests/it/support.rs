@@ -66,6 +66,11 @@ impl MockSink {
         self.0.lock().unwrap().lines.iter().map(|(line, ..)| line.clone()).collect()
     }
 
+    /// Returns the file name and the text of each line, in order of arrival.
+    pub fn labeled_lines(&self) -> Vec<(String, String)> {
+        self.0.lock().unwrap().lines.iter().map(|(line, _, name)| (name.clone(), line.clone())).collect()
+    }
+
     /// How many distinct copies of the [`header`] have arrived. A repeated line keeps its timestamp.
     pub fn headers(&self) -> usize {
         let state = self.0.lock().unwrap();
