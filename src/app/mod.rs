@@ -11,6 +11,7 @@ mod expiry;
 mod first_delivery;
 mod heap;
 mod join_progress;
+mod unused_positions;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -155,7 +156,9 @@ impl App {
             .with(inspection.clone())
             .with(targets.clone())
             .with(cardinality.writers.clone())
-            .with(dead_letters.clone());
+            .with(dead_letters.clone())
+            .with(alloy_positions::Inventory::read(&self.options.flags.storage_path));
+        let alloy_positions = registries.get();
         let controller = self.controller(address, cluster.clone(), &metrics, registries, &access_control)?;
         let flags = &self.options.flags;
         let node = Node::new(targets.clone(), cluster.is_some(), flags.scale_series, flags.scale_samples);
@@ -233,7 +236,15 @@ impl App {
                 let delivery_logger = self
                     .data
                     .spawn(first_delivery::log_first_delivery(controller.clone(), api.targets.clone()));
+                let (exit, exited) = tokio::sync::oneshot::channel::<()>();
+                let exited = async { drop(exited.await) };
+                let report = alloy_positions
+                    .map(|positions| self.data.spawn(unused_positions::report(positions, exited)));
                 let code = self.run_until_exit(&controller, &source, &reloader, &mut signals).await;
+                drop(exit);
+                if let Some(report) = report {
+                    drop(report.await);
+                }
                 delivery_logger.abort();
                 code
             }

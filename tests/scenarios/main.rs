@@ -45,6 +45,8 @@ mod loadtest_config;
 mod log_durability;
 mod logs;
 mod loss_alerts;
+#[cfg(target_os = "linux")]
+mod migration;
 mod misbehaving_endpoints;
 mod mixin;
 mod modules;

@@ -91,8 +91,8 @@ const AREAS: &[Area] = &[
     },
     Area {
         name: "logs",
-        packages: "local-components loki-components stages tail",
-        scenarios: "ignored_files log_durability logs pod_logs",
+        packages: "alloy_positions local-components loki-components stages tail",
+        scenarios: "ignored_files log_durability logs migration pod_logs",
         root_tests: "compat/log- registry::tests::source_matrix",
     },
     Area {

@@ -27,6 +27,11 @@ pub struct Storage {
 }
 
 impl Storage {
+    /// Returns the directory that the configuration specifies, if any.
+    pub(crate) fn directory(&self) -> Option<&Path> {
+        (!self.dir.as_os_str().is_empty()).then_some(&self.dir)
+    }
+
     /// Returns the directory for the data that an exporter would otherwise keep in `default_dir`.
     pub(crate) fn path_for(&self, default_dir: &Path) -> PathBuf {
         if self.dir.as_os_str().is_empty() {

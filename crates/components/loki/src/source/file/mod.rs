@@ -23,10 +23,11 @@ use tail::{
     TextProblem,
 };
 
+use alloy_positions::Offset;
 pub use arguments::Arguments;
 use arguments::PositionError;
+pub(super) use legacy_positions::ImportedCursors;
 use legacy_positions::ImportedPositions;
-pub(super) use legacy_positions::cursors;
 use metrics::Metrics;
 
 /// How often health is updated and new problems are logged.
@@ -131,7 +132,7 @@ impl Component for File {
 impl Tailer {
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let dir = setup.data_path();
-        let imported = ImportedPositions::read(dir, &arguments.legacy_positions_file)?;
+        let imported = ImportedPositions::read(setup, &arguments.legacy_positions_file)?;
         let imported_corruption = imported.corruption.as_ref().map(|corruption| {
             format!("{}; on_positions_file_error determines where reading starts", corruption.message)
         });
@@ -175,7 +176,7 @@ impl Tailer {
 
     fn update(&mut self, arguments: Arguments, setup: &Setup) {
         let outputs = Fanout::new(arguments.forward_to.clone(), setup);
-        let imported = ImportedPositions::read(setup.data_path(), &arguments.legacy_positions_file);
+        let imported = ImportedPositions::read(setup, &arguments.legacy_positions_file);
         let options = imported.and_then(|imported| Ok(options(&arguments, imported)?));
         match (outputs.map_err(net::classified), options) {
             (Ok(outputs), Ok(options)) => {
@@ -247,6 +248,7 @@ impl Tailer {
     fn report(&mut self) {
         self.last_report = Some(Instant::now());
         let (mut active, mut faults, mut missing) = (0, Vec::new(), Vec::new());
+        let mut aliases = 0;
         let (mut read_problems, mut text_problems) = (HashMap::new(), HashMap::new());
         for file in self.files.states() {
             active += i64::from(file.offset.is_some());
@@ -262,7 +264,8 @@ impl Tailer {
                 text_problems.insert(file.path.into(), problem);
             }
             let Some(read_problem) = file.error else {
-                if file.offset.is_none() {
+                aliases += usize::from(file.is_alias);
+                if file.is_missing && file.offset.is_none() {
                     missing.push(file.path.to_owned());
                 }
                 continue;
@@ -301,7 +304,14 @@ impl Tailer {
             &faults[..],
             self.corruption.as_ref().map(|(corruption, _)| corruption).or(line_ending_warning.as_ref()),
         ) {
-            ([], None) => self.health.healthy(format!("reading {active} files{}", missing_suffix(&missing))),
+            ([], None) => {
+                let aliases = if aliases > 0 {
+                    format!("; {aliases} paths are other names of them")
+                } else {
+                    String::new()
+                };
+                self.health.healthy(format!("reading {active} files{aliases}{}", missing_suffix(&missing)));
+            }
             ([], Some(warning)) => self.health.degraded(warning),
             ([first, others @ ..], _) => {
                 let suffix =
@@ -402,8 +412,9 @@ fn options(arguments: &Arguments, imported: ImportedPositions) -> Result<Options
             .min(arguments.file_watch.max_poll_frequency),
         max_poll_interval: arguments.file_watch.max_poll_frequency,
         max_files: tail::max_open_files(),
-        legacy_positions: Arc::new(move |path, labels| match imported.get(path, labels) {
-            Some(offset) => Some(offset.map_or(fallback, tail::StartPosition::At)),
+        legacy_positions: Arc::new(move |path, labels| match imported.offset(path, labels) {
+            Some(Offset::Bytes(offset)) => Some(tail::StartPosition::At(offset)),
+            Some(Offset::Unreadable) => Some(fallback),
             None => earlier_ends.get(path).copied().map(tail::StartPosition::At),
         }),
         bookmarks: Arc::new(arguments.targets.iter().filter_map(bookmark).collect()),

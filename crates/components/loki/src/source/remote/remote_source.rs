@@ -26,7 +26,7 @@ use super::ownership::LogOwnership;
 use super::peer_positions::{PeerPositions, ReportedPositions};
 use super::position_store::{LogNames, PositionStore};
 use super::{Cursor, FollowerContext, LogTarget, Remote, RemoteLog as _};
-use crate::source::file::cursors;
+use crate::source::file::ImportedCursors;
 
 /// How often positions are saved.
 const SAVE_INTERVAL: Duration = Duration::from_millis(250);
@@ -45,7 +45,7 @@ pub struct RemoteSource<R: Remote> {
     /// Only while the logs are shared with a cluster.
     peer_positions: Option<PeerPositions>,
     /// Positions imported from other programs.
-    imported: HashMap<String, String>,
+    imported: ImportedCursors,
     ownership: LogOwnership,
     /// All discovered logs, including those that other nodes follow.
     discovered: HashMap<String, LogTarget<R::RemoteLog>>,
@@ -147,7 +147,7 @@ impl<R: Remote> Component for RemoteSource<R> {
         })?;
         let source = Self {
             remote,
-            imported: cursors(setup.data_path(), R::legacy_positions_file(&arguments))?,
+            imported: ImportedCursors::read(setup, R::legacy_positions_file(&arguments))?,
             arguments,
             shared: Arc::new(FollowerContext {
                 outputs: ArcSwap::from_pointee(next),
@@ -355,8 +355,9 @@ impl<R: Remote> RemoteSource<R> {
             (streams.clone(), watch::Sender::new(log.revision().to_owned()), log.clone());
         let mut replaced = replaced.or_else(|| self.draining.remove(&key));
         let stored = self.stored_cursor(&key);
-        let cursor =
-            stored.or_else(|| R::import_cursor(&self.arguments, &key, &self.imported)).unwrap_or_default();
+        let cursor = stored
+            .or_else(|| R::import_cursor(&self.arguments, &key, self.imported.for_log(&key)))
+            .unwrap_or_default();
         self.positions.lock().set(&key, &cursor);
         // Reuse the ledger, so that in-flight lines are not forwarded twice.
         let ledger = replaced.as_ref().map(|replaced| replaced.ledger.clone());

@@ -24,8 +24,9 @@ use otlp::{Kind, Otlp};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge};
 use reassembly::{ReleaseScope, Tick};
-use tail::{Observer, Options, Positions, TailedFiles};
+use tail::{Observer, Options, Positions, StartPosition, TailedFiles};
 
+use alloy_positions::{Inherited, Inventory};
 pub use arguments::Arguments;
 use records::{Converter, Format, OFFSET_LABEL, PATH_LABEL};
 use search::Search;
@@ -165,12 +166,14 @@ impl Component for FileLog {
 impl FileLog {
     fn new(arguments: Arguments, setup: &Setup) -> Result<Self, ClassifiedError> {
         let format = Format::new(&arguments)?;
-        let options = options(&arguments, &format);
+        let inherited = inherited_positions(&arguments, setup);
+        let resumes_alloy = inherited.has_checkpoints();
+        let options = options(&arguments, &format, inherited);
         let dir = positions_dir(&arguments, setup);
         let positions = load_positions(&dir)?;
 
         // After the first start, a file without a position has appeared while the collector was stopped.
-        let skips_existing = arguments.start_at == "end" && positions.is_new();
+        let skips_existing = arguments.start_at == "end" && positions.is_new() && !resumes_alloy;
 
         let open_files = setup.metrics().gauge("otelcol_fileconsumer_open_files", "Number of open files.");
         Ok(Self {
@@ -193,7 +196,7 @@ impl FileLog {
     fn update(&mut self, arguments: Arguments, setup: &Setup) -> Result<(), ClassifiedError> {
         let format = Format::new(&arguments)?;
         let search = Search::new(&arguments)?;
-        let options = options(&arguments, &format);
+        let options = options(&arguments, &format, inherited_positions(&arguments, setup));
         let forwarder = Forwarder::new(&arguments, format, setup)?;
 
         let dir = positions_dir(&arguments, setup);
@@ -335,6 +338,15 @@ fn positions_dir(arguments: &Arguments, setup: &Setup) -> PathBuf {
     arguments.storage.as_ref().map_or_else(|| dir.to_owned(), |storage| storage.path_for(dir))
 }
 
+/// Returns the positions that Alloy has stored for this receiver.
+fn inherited_positions(arguments: &Arguments, setup: &Setup) -> Inherited {
+    let Some(inventory) = setup.services().get::<Inventory>() else { return Inherited::default() };
+    let directory = arguments.storage.as_ref().and_then(|storage| storage.directory());
+    let component = setup.clone();
+
+    inventory.inherited(setup.id(), directory, move |path| component.is_configured(path))
+}
+
 fn load_positions(dir: &Path) -> Result<Positions, ClassifiedError> {
     let failed = |error: std::io::Error| {
         net::classified(error).context(format_args!("failed to read the positions in {}", dir.display()))
@@ -355,7 +367,7 @@ fn is_written_since(path: &str, time: SystemTime) -> bool {
     [metadata.created(), metadata.modified()].into_iter().flatten().any(|written| written >= time)
 }
 
-fn options(arguments: &Arguments, format: &Format) -> Options {
+fn options(arguments: &Arguments, format: &Format, inherited: Inherited) -> Options {
     let poll_interval = arguments.poll_interval.max(MIN_POLL_INTERVAL);
     let mut options = Options {
         path_label: PATH_LABEL,
@@ -372,6 +384,10 @@ fn options(arguments: &Arguments, format: &Format) -> Options {
         ..Options::default()
     };
 
+    let formats = options.clone();
+    options.legacy_positions = Arc::new(move |path, _| {
+        inherited.checkpoint(Path::new(path), formats.format_of(path).is_some()).map(StartPosition::At)
+    });
     match format.encoding {
         Encoding::Standard(encoding) => options.encoding = encoding,
         Encoding::CodePage(code_page) => options.code_page = Some(code_page),

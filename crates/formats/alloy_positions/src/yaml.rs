@@ -1,0 +1,83 @@
+//! The positions files of `loki.source.*` (`internal/component/loki/source/internal/positions` in Alloy), of
+//! Promtail and of Grafana Agent static mode.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::io;
+use std::path::Path;
+
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+/// The name of Alloy's positions file.
+pub const FILE_NAME: &str = "positions.yml";
+/// The prefix of the keys of sources that are not files.
+pub const CURSOR_PREFIX: &str = "cursor-";
+
+/// A positions file. Alloy's keys are of the type [`Key`], and Promtail's are paths.
+#[derive(Debug, Deserialize)]
+pub struct PositionsFile<K: Hash + Eq> {
+    /// The offsets of files, and the cursors of other sources.
+    #[serde(default = "HashMap::new")]
+    pub positions: HashMap<K, Value>,
+    /// Whether the file was partly or wholly unreadable.
+    #[serde(skip)]
+    pub is_corrupt: bool,
+}
+
+/// Identifies one of Alloy's positions.
+#[derive(Clone, Debug, Deserialize, Hash, PartialEq, Eq)]
+pub struct Key {
+    /// The path of a file, or the name of a cursor after [`CURSOR_PREFIX`].
+    pub path: String,
+    /// The labels of the target, such as `{job="a"}`.
+    pub labels: String,
+}
+
+/// Returns the cursor in a position.
+#[must_use]
+pub fn cursor(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Reads a positions file. Returns `None` if it is missing or empty.
+///
+/// # Errors
+/// The file exists but cannot be read.
+pub fn read<K: DeserializeOwned + Hash + Eq>(path: &Path) -> io::Result<Option<PositionsFile<K>>> {
+    match std::fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        bytes => Ok(parse(&String::from_utf8_lossy(&bytes?))),
+    }
+}
+
+fn parse<K: DeserializeOwned + Hash + Eq>(text: &str) -> Option<PositionsFile<K>> {
+    syntax::from_yaml(text).unwrap_or_else(|_: String| {
+        Some(PositionsFile { positions: recover_prefix(text).unwrap_or_default(), is_corrupt: true })
+    })
+}
+
+/// Recovers the positions from a file that a crash truncated or padded with NUL bytes. An entry spans three
+/// lines.
+fn recover_prefix<K: DeserializeOwned + Hash + Eq>(text: &str) -> Option<HashMap<K, Value>> {
+    let text = text.split('\0').next()?;
+    let mut prefixes = text.rmatch_indices('\n').take(3).map(|(end, _)| &text[..end]);
+    prefixes.find_map(|text| syntax::from_yaml::<PositionsFile<K>>(text).ok()?).map(|file| file.positions)
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn a_truncated_entry_leaves_the_earlier_ones(rest in "[a-z{}' :\\n]{0,12}") {
+            let text = format!("positions:\n  ? path: /a\n    labels: '{{}}'\n  : \"42\"\n\0{rest}");
+            let file = parse::<Key>(&text).unwrap();
+            prop_assert_eq!(Vec::from_iter(file.positions.values().map(cursor)), ["42"]);
+        }
+    }
+}
