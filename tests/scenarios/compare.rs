@@ -323,3 +323,79 @@ async fn no_agent_outlives_the_command() {
         testkit::until("the agents have exited", || running_agents(comparison.directory.path()) == 0).await;
     }
 }
+
+/// A pipeline with counters that the agent scrapes from itself, and with parts that send nothing.
+const OWN_METRICS: &str = r#"
+loki.source.file "app" {
+    targets    = [{__path__ = module_path + "/config.alloy"}]
+    forward_to = [loki.process.count.receiver, loki.process.sample.receiver, loki.process.unused.receiver]
+}
+loki.source.file "idle" {
+    targets    = [{__path__ = module_path + "/missing.log"}]
+    forward_to = [loki.write.out.receiver]
+}
+loki.process "count" {
+    stage.metrics {
+        metric.counter {
+            name      = "lines_total"
+            match_all = true
+            action    = "inc"
+        }
+    }
+    forward_to = []
+}
+loki.process "sample" {
+    stage.sampling { rate = 0.5 }
+    forward_to = [loki.write.out.receiver]
+}
+loki.process "unused" { forward_to = [] }
+loki.write "out" {
+    endpoint { url = "http://BACKEND/loki/api/v1/push" }
+}
+prometheus.exporter.self "own" { }
+prometheus.scrape "own" {
+    targets         = array.concat(prometheus.exporter.self.own.targets, [{__address__ = "localhost:" + "12345"}])
+    scrape_interval = "1s"
+    scrape_timeout  = "1s"
+    forward_to      = [prometheus.remote_write.out.receiver]
+}
+prometheus.remote_write "out" {
+    endpoint {
+        url = "http://BACKEND/api/v1/write"
+        queue_config { batch_send_deadline = "200ms" }
+    }
+}
+"#;
+
+/// Compares [`OWN_METRICS`] with the same configuration after a `sed` script.
+async fn compare_own_metrics(change: &str) -> (Option<i32>, Value) {
+    let script = format!("for last; do :; done; sed -i '{change}' \"$last\"; exec {:?} \"$@\"", collector());
+    let flags = ["--duration=10s", "--settle=4s", "--ignore=scrape_.*", "--ignore-field=samples"];
+    Comparison::start("--alloy", &script, OWN_METRICS, &flags).report().await
+}
+
+#[tokio::test]
+async fn each_agent_scrapes_itself() {
+    let (code, report) = compare_own_metrics("s/lines_total/other_total/").await;
+
+    assert_eq!(code, Some(1), "{report:#}");
+    let examples = report["differences"].as_array().unwrap().iter().filter(|it| it["kind"] == "series");
+    let examples = Vec::from_iter(examples.flat_map(|difference| difference["examples"].as_array().unwrap()));
+    assert_eq!(examples.len(), 2, "{report:#}");
+    assert!(examples.iter().all(|example| example["alloy"]["name"] == "loki_process_custom_other_total"));
+    assert!(
+        examples.iter().any(|example| example["alloy"]["fields"]["labels[instance]"] == "localhost:12345")
+    );
+}
+
+#[tokio::test]
+async fn equal_programs_are_equal_and_components_without_results_are_listed() {
+    let (code, report) = compare_own_metrics("").await;
+
+    assert_eq!(code, Some(0), "{report:#}");
+    let gaps = report["not_compared"].as_array().unwrap();
+    let examples = |reason: &str| &gaps.iter().find(|gap| gap["reason"] == reason).unwrap()["examples"];
+    assert_eq!(examples("components"), &json!(["loki.process.unused", "loki.source.file.idle"]));
+    let disabled = ["own metrics other than those of loki.process", "stage.sampling of loki.process.sample"];
+    assert_eq!(examples("disabled"), &json!(disabled));
+}

@@ -202,6 +202,7 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/value/{*path}", get(ui::value_as_json))
         .route("/api/v1/config", get(configuration::get))
         .route("/api/v1/explain", get(api::diagnosis::get))
+        .route("/api/v1/forwarding", get(api::forwarding::list))
         .route("/api/v1/problems", get(problems::list))
         .route("/api/v1/targets", get(targets::list))
         .route("/api/v1/dropped", get(dropped::list))

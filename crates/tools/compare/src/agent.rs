@@ -11,6 +11,7 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 
 use crate::health;
+use crate::pipelines::Forwarding;
 use crate::ports::Listener;
 use crate::redirect::Transport;
 
@@ -239,6 +240,15 @@ impl Agent {
                 tokio::time::sleep(LISTENER_POLL_INTERVAL).await;
             }
         }
+    }
+
+    /// Returns where the components of the collector have forwarded data.
+    pub async fn forwarding(&self) -> Result<Forwarding> {
+        let address = self.ui_address().context("the agent has no API")?;
+        self.process
+            .get_json(&format!("http://{address}/api/v1/forwarding"))
+            .await
+            .map_err(anyhow::Error::msg)
     }
 
     /// Returns a warning for each unhealthy component, if the agent reports them.

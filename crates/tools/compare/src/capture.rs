@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
 
-use crate::decode::{Observation, Protocol};
+use crate::decode::{INVALID_BYTES_FIELD, Observation, Protocol};
 use crate::record::{Counts, Fields, Ignore, Record};
 use crate::samples::{History, VALUE_FIELD, Value};
 use crate::time::{NOW, Period, UnixNanos};
@@ -26,6 +26,9 @@ const STATUS_SERIES: [&str; 2] = ["up", "probe_success"];
 
 /// The scope of scraped metrics in OTLP. Its version is that of the agent, so it always differs.
 const AGENT_SCOPE: &str = "otelcol/prometheusreceiver";
+
+/// The ID that `otelcol.connector.signaltometrics` generates at each start.
+const RANDOM_ID_FIELD: &str = "resource.attributes[signal_to_metrics.service.instance.id]";
 
 /// How closely samples and data points are compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -102,6 +105,8 @@ pub struct Seen {
     pub history: History,
     /// The latest values, for [`Precision::Values`].
     latest: Fields,
+    /// Whether each arrival counts.
+    is_event: bool,
 }
 
 /// What an observation adds to its record.
@@ -118,6 +123,16 @@ impl Received {
     /// Returns how often a record arrived.
     pub fn count(&self, record: &Record) -> u64 {
         self.records.get(record).map_or(0, |seen| seen.count)
+    }
+
+    /// Counts the arrivals of `variant` as those of `record`.
+    pub fn merge(&mut self, variant: &Record, record: &Record) {
+        let Some(merged) = self.records.remove(variant) else { return };
+        let seen = self.records.entry(record.clone()).or_default();
+        let combine = if merged.is_event { u64::saturating_add } else { u64::max };
+
+        seen.count = combine(seen.count, merged.count);
+        seen.required = combine(seen.required, merged.required);
     }
 
     /// Discards everything but the records and their counts.
@@ -273,6 +288,7 @@ impl Store {
 
         match arrival {
             Arrival::Event => {
+                seen.is_event = true;
                 seen.count += 1;
                 seen.required += u64::from(self.phase == Phase::Observation);
                 return;
@@ -310,6 +326,9 @@ fn split_live(observation: Observation) -> Option<(Record, Arrival)> {
     if identity.fields.get("scope.name").is_some_and(|name| name == AGENT_SCOPE) {
         identity.fields.remove("scope.version");
     }
+    if let Some(id) = identity.fields.get_mut(RANDOM_ID_FIELD) {
+        "(random)".clone_into(id);
+    }
 
     let arrival = match time {
         Some(time) => Arrival::Sample(time, values),
@@ -321,7 +340,11 @@ fn split_live(observation: Observation) -> Option<(Record, Arrival)> {
 /// Separates the record of a fixed input from its values. A value with its own timestamp is a record.
 fn split_fixed(observation: Observation) -> (Record, Arrival) {
     match observation {
-        Observation::Event(record) => (record, Arrival::Event),
+        Observation::Event(mut record) => {
+            // The recordings of the differential suite have the text with replacement characters.
+            record.fields.remove(INVALID_BYTES_FIELD);
+            (record, Arrival::Event)
+        }
         Observation::State { mut identity, mut values, .. } => {
             if values.get("timestamp").is_some_and(|time| time != NOW) {
                 identity.fields.append(&mut values);

@@ -15,7 +15,11 @@ pub enum Gap {
     HarmlessMetadata,
     Ignored,
     Timestamps,
+    RandomOrder,
+    InvalidText,
+    OtherAgents,
     Profiles,
+    Components,
     Disabled,
 }
 
@@ -42,6 +46,14 @@ impl Gap {
             ),
             Self::Ignored => ("ignored", "Samples and records that match --ignore"),
             Self::Timestamps => ("timestamps", "Records whose timestamp is within a minute of the run"),
+            Self::RandomOrder => {
+                ("random_order", "Records that differ only in the order of JSON keys or label names")
+            }
+            Self::InvalidText => {
+                ("invalid_text", "Streams and OTLP records whose text may have had invalid bytes")
+            }
+            Self::OtherAgents => ("other_agents", "Own metrics of agents that are not under test"),
+            Self::Components => ("components", "Components from which no data reached the comparison"),
             Self::Profiles => ("profiles", "Requests with profiles"),
             Self::Disabled => ("disabled", "Parts of the configuration that were disabled"),
         }
@@ -85,8 +97,8 @@ impl Coverage {
         let entry = self.gaps.entry(gap).or_insert(empty);
         entry.count += count;
 
-        // The user must know every disabled part, and the configuration bounds their number.
-        if gap == Gap::Disabled || entry.examples.len() < self.max_examples {
+        // The user must know every such part, and the configuration bounds their number.
+        if matches!(gap, Gap::Disabled | Gap::Components) || entry.examples.len() < self.max_examples {
             entry.examples.extend(example.filter(|name| !name.is_empty()).map(str::to_owned));
         }
     }

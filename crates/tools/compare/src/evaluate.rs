@@ -5,6 +5,8 @@ use std::collections::HashSet;
 use crate::capture::Received;
 use crate::coverage::{Coverage, Gap};
 use crate::diff::{Example, Report};
+use crate::order::merge_variants;
+use crate::own_metrics::{OtherAgents, Served};
 use crate::record::{Counts, Ignore, Record};
 use crate::samples::{self, History, KnownTimes, Outcome, SAMPLES_FIELD, VALUE_FIELD};
 use crate::time::NOW;
@@ -16,6 +18,8 @@ const FAMILY_SUFFIXES: [&str; 7] = ["", "_total", "_bucket", "_sum", "_count", "
 pub struct Evaluation<'a> {
     pub ignore: &'a [Ignore],
     pub times: KnownTimes,
+    /// The own metrics that the agents under test have scraped.
+    pub served: &'a Served,
     pub coverage: Coverage,
     pub max_examples: usize,
 }
@@ -28,16 +32,27 @@ impl Evaluation<'_> {
             self.coverage.add(Gap::Ignored, agent.ignored, None);
             self.coverage.add(Gap::Profiles, agent.profile_requests, None);
         }
+        merge_variants(&mut received, &mut self.coverage);
         self.note_harmless_metadata(&mut received);
         self.note_unobserved(&received[0], &received[1]);
         self.note_unobserved(&received[1], &received[0]);
 
         let [reference, collector] = &mut received;
+        let other_agents = OtherAgents::find(reference.records.keys(), self.served);
+        let mut agent_metrics = HashSet::new();
         let mut pairs = Vec::new();
         reference.records.retain(|record, seen| {
             let Some(other) = collector.records.get(record) else { return true };
+            // Both sides have read the same process, so their agreement proves nothing about their own metrics.
+            if other_agents.contains(record) {
+                self.coverage.add(Gap::OtherAgents, 1, Some(&record.name));
+                agent_metrics.insert(record.name.clone());
+                collector.records.remove(record);
+                return false;
+            }
             let Some(pair) = self.compare_samples(record, [&seen.history, &other.history]) else {
                 self.note_timestamps(record, seen.count.min(other.count));
+                self.note_invalid_text(record, seen.count.min(other.count));
                 return true;
             };
 
@@ -45,6 +60,8 @@ impl Evaluation<'_> {
             collector.records.remove(record);
             false
         });
+
+        remove_metadata(&agent_metrics, reference, collector);
 
         // Equal records are the majority, and need no second copy.
         let required = [unmatched_required(reference, collector), unmatched_required(collector, reference)];
@@ -132,12 +149,30 @@ impl Evaluation<'_> {
         }
     }
 
+    /// Notes a record in which decoding may have replaced different bytes with U+FFFD. The bytes of a log line
+    /// are compared, except those of its labels.
+    fn note_invalid_text(&mut self, record: &Record, count: u64) {
+        let mut texts = record.fields.values().chain([&record.name]);
+        if record.kind != "log line" && texts.any(|text| text.contains(char::REPLACEMENT_CHARACTER)) {
+            self.coverage.add(Gap::InvalidText, count, Some(&record.name));
+        }
+    }
+
     fn note_timestamps(&mut self, record: &Record, count: u64) {
         let is_timestamp = |field: &str| field == "timestamp" || field.ends_with("UnixNano");
         if record.fields.iter().any(|(field, value)| value == NOW && is_timestamp(field)) {
             self.coverage.add(Gap::Timestamps, count, None);
         }
     }
+}
+
+/// Removes the equal metadata of the series with these names.
+fn remove_metadata(names: &HashSet<String>, reference: &mut Received, collector: &mut Received) {
+    reference.records.retain(|record, _| {
+        let has_name =
+            || FAMILY_SUFFIXES.iter().any(|suffix| names.contains(&format!("{}{suffix}", record.name)));
+        !(record.kind == "metadata" && has_name() && collector.records.remove(record).is_some())
+    });
 }
 
 /// Returns the required records of `agent` that `other` sent less often.
@@ -172,8 +207,14 @@ mod tests {
         }
         send(&captures);
 
-        let evaluation =
-            Evaluation { ignore, times: KnownTimes::default(), coverage: Coverage::new(3), max_examples: 3 };
+        let served = &Served::default();
+        let evaluation = Evaluation {
+            ignore,
+            served,
+            times: KnownTimes::default(),
+            coverage: Coverage::new(3),
+            max_examples: 3,
+        };
         evaluation.report(captures.each_ref().map(Capture::take))
     }
 
@@ -207,6 +248,49 @@ mod tests {
             (1, 0)
         );
         assert!(report.to_string().contains(r#"neither sends: 2, such as "dropped", "up""#), "{report}");
+    }
+
+    #[test]
+    fn a_random_order_is_no_difference_but_a_missing_line_is() {
+        let [ab, ba] = [r#"{"a":1,"b":2}"#, r#"{"b":2,"a":1}"#];
+        for (lines, only_alloy) in [(3, 0), (2, 1)] {
+            let report = report(&[], |[first, second]| {
+                for (capture, label) in
+                    [(first, ab), (first, ba), (first, ab)].into_iter().chain(vec![(second, ba); lines])
+                {
+                    let [line, identity] =
+                        ["log line", "stream"].map(|kind| Record::new(kind, "").with("labels[o]", label));
+                    capture.insert(Observation::Event(line), "", "");
+                    capture.insert(
+                        Observation::State { identity, values: Fields::new(), time: None },
+                        "",
+                        "",
+                    );
+                }
+            });
+
+            assert_eq!(
+                (report.summary["log line"].only_alloy, report.equal),
+                (only_alloy, only_alloy == 0),
+                "{report}"
+            );
+            assert_eq!(report.not_compared[0].reason, "random_order");
+        }
+    }
+
+    #[test]
+    fn metrics_of_another_agent_do_not_count_as_equal() {
+        let report = report(&[], |captures| {
+            captures.iter().for_each(|capture| {
+                scrape(capture, 0, &[("loki_process_custom_total", "1"), ("celsius", "2")])
+            });
+        });
+
+        assert_eq!(
+            (report.summary["series"].equal, report.not_compared[0].reason),
+            (1, "other_agents"),
+            "{report}"
+        );
     }
 
     #[test]

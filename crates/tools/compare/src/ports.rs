@@ -9,6 +9,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 use crate::capture::Capture;
+use crate::own_metrics::Proxy;
 use crate::redirect::{Addresses, Transport};
 
 /// Binding this address selects a free port.
@@ -60,15 +61,34 @@ pub struct Ports<'a> {
     pub tasks: &'a mut JoinSet<()>,
     pub reservations: &'a mut Reservations,
     pub listeners: Vec<Listener>,
+    /// The address at which the agent scrapes its own metrics.
+    pub own_metrics: SocketAddr,
+}
+
+/// Starts the proxy for the metrics of the agent at `agent`, and returns its address.
+pub fn serve_own_metrics(proxy: &Proxy, agent: SocketAddr, tasks: &mut JoinSet<()>) -> Result<SocketAddr> {
+    let listener = bind()?;
+    let address = listener.local_addr()?;
+    tasks.spawn(proxy.clone().serve(listener, agent));
+    Ok(address)
+}
+
+fn bind() -> Result<TcpListener> {
+    let listener = StdListener::bind(ANY_LOCAL_PORT)?;
+    listener.set_nonblocking(true)?;
+    Ok(TcpListener::from_std(listener)?)
 }
 
 impl Addresses for Ports<'_> {
+    fn own_metrics(&self) -> SocketAddr {
+        self.own_metrics
+    }
+
     fn writer(&mut self, name: &str) -> Result<SocketAddr> {
-        let listener = StdListener::bind(ANY_LOCAL_PORT)?;
-        listener.set_nonblocking(true)?;
+        let listener = bind()?;
         let address = listener.local_addr()?;
 
-        self.tasks.spawn(self.capture.clone().receive(TcpListener::from_std(listener)?, name.to_owned()));
+        self.tasks.spawn(self.capture.clone().receive(listener, name.to_owned()));
         Ok(address)
     }
 

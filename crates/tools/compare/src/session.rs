@@ -16,7 +16,8 @@ use crate::coverage::{Coverage, Gap};
 use crate::diff::Report;
 use crate::evaluate::Evaluation;
 use crate::mirror::{self, PushedTimes};
-use crate::ports::{ANY_LOCAL_PORT, Ports, Reservations};
+use crate::own_metrics::{Proxy, Served};
+use crate::ports::{ANY_LOCAL_PORT, Ports, Reservations, serve_own_metrics};
 use crate::record::Ignore;
 use crate::redirect::{self, Transport};
 use crate::samples::{KnownTimes, VALUE_FIELD};
@@ -32,6 +33,7 @@ pub struct Session {
     /// In the order of [`Side::BOTH`].
     captures: [Capture; 2],
     pushed_times: PushedTimes,
+    proxy: Proxy,
     tasks: JoinSet<()>,
     /// Empty if the user runs the agents.
     agents: Vec<Agent>,
@@ -40,6 +42,8 @@ pub struct Session {
     directory: Option<TempDir>,
     /// The parts of the configuration that do not run.
     disabled: Vec<String>,
+    /// The components that have a `stage.metrics`.
+    with_stage_metrics: Vec<String>,
     notes: Vec<String>,
 }
 
@@ -55,6 +59,8 @@ impl Session {
             reservations: Reservations::default(),
             directory: None,
             disabled: Vec::new(),
+            with_stage_metrics: Vec::new(),
+            proxy: Proxy::default(),
             notes: Vec::new(),
         }
     }
@@ -123,11 +129,14 @@ impl Session {
         let address = self.reservations.tcp()?;
 
         let capture = self.capture(side).clone();
+        let own_metrics = serve_own_metrics(&self.proxy, address, &mut self.tasks)?;
         let reservations = &mut self.reservations;
-        let mut ports = Ports { capture, tasks: &mut self.tasks, reservations, listeners: Vec::new() };
+        let mut ports =
+            Ports { capture, tasks: &mut self.tasks, reservations, listeners: Vec::new(), own_metrics };
         let rewritten = redirect::rewrite(programs, side, &storage, &mut ports)?;
         std::fs::write(&config, rewritten.text)?;
         self.disabled = rewritten.disabled;
+        self.with_stage_metrics = rewritten.with_stage_metrics;
 
         Ok(Launch { side, config, storage, address, listeners: ports.listeners })
     }
@@ -245,6 +254,30 @@ impl Session {
         warnings
     }
 
+    /// Lists the parts of the configuration whose results were not received. The agents must still be running.
+    async fn coverage(&self, served: &Served, max_examples: usize) -> Result<Coverage> {
+        let mut coverage = Coverage::new(max_examples);
+        for part in &self.disabled {
+            coverage.add(Gap::Disabled, 1, Some(part));
+        }
+        if served.is_scraped {
+            coverage.add(Gap::Disabled, 1, Some("own metrics other than those of loki.process"));
+        }
+
+        let is_served = |id: &&String| id.rsplit('/').next().is_some_and(|id| served.components.contains(id));
+        for id in self.with_stage_metrics.iter().filter(|id| !is_served(id)) {
+            coverage.add(Gap::Components, 1, Some(&format!("stage.metrics of {id}")));
+        }
+        if let [_, collector] = &self.agents[..] {
+            let forwarding =
+                collector.forwarding().await.context("failed to find the components that were compared")?;
+            for id in forwarding.unobserved(served) {
+                coverage.add(Gap::Components, 1, Some(id));
+            }
+        }
+        Ok(coverage)
+    }
+
     /// Stops the agents and compares what they sent.
     ///
     /// # Errors
@@ -252,6 +285,8 @@ impl Session {
     pub(crate) async fn finish(self, max_examples: usize) -> Result<Report> {
         let received = self.captures.each_ref().map(Capture::take);
         let warnings = self.warnings(&received).await;
+        let served = &self.proxy.served();
+        let coverage = self.coverage(served, max_examples).await?;
 
         // An agent that is slow to stop is killed, which does not affect the result.
         join_all(self.agents.iter().map(|agent| agent.process.stop(STOP_TIMEOUT))).await;
@@ -265,12 +300,9 @@ impl Session {
             );
         }
 
-        let mut coverage = Coverage::new(max_examples);
-        for part in &self.disabled {
-            coverage.add(Gap::Disabled, 1, Some(part));
-        }
         let times = KnownTimes { pushed: self.pushed_times.take(), ..KnownTimes::default() };
-        let report = Evaluation { ignore: &self.ignore, times, coverage, max_examples }.report(received);
+        let report =
+            Evaluation { ignore: &self.ignore, times, served, coverage, max_examples }.report(received);
 
         Ok(Report { reference: self.reference.name(), warnings, ..report })
     }

@@ -1,5 +1,6 @@
 //! Visits the blocks of a configuration, and replaces each import with the rewritten content of its module.
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, bail};
@@ -50,6 +51,16 @@ impl Location<'_> {
     #[must_use]
     pub fn constant<T: FromValue>(&self, block: &Block, name: &str) -> Option<T> {
         T::from_value(&syntax::eval(&block.body.attribute(name)?.value, &self.scope).ok()?).ok()
+    }
+
+    /// Returns a range of a block's text, with the value of `module_path`, so that it can be copied.
+    #[must_use]
+    pub fn source(&self, block: &Block, range: Range<usize>) -> String {
+        let mut edits = Edits::default();
+        edits.replace(0..range.start, "");
+        edits.replace(range.end..self.text.len(), "");
+        replace_module_path(&block.body, self.directory, &mut edits);
+        edits.apply(self.text)
     }
 
     /// Returns the labels of the enclosing imports.
@@ -137,10 +148,14 @@ impl Module {
     /// Replaces `module_path` in a file with its value. The rewritten file is in another directory, and
     /// imported files become strings.
     pub(crate) fn replace_module_path(&self, body: &Body, edits: &mut Edits) {
-        for reference in syntax::references_in_body(body) {
-            if let Some((_, span)) = reference.path.first().filter(|(name, _)| name == "module_path") {
-                edits.replace(span.range(), quoted(&self.directory));
-            }
+        replace_module_path(body, &self.directory, edits);
+    }
+}
+
+fn replace_module_path(body: &Body, directory: &str, edits: &mut Edits) {
+    for reference in syntax::references_in_body(body) {
+        if let Some((_, span)) = reference.path.first().filter(|(name, _)| name == "module_path") {
+            edits.replace(span.range(), quoted(directory));
         }
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod errors;
 pub(crate) mod explain;
 pub(crate) mod failure_causes;
 pub(crate) mod flows;
+pub(crate) mod forwarding;
 pub(crate) mod graph;
 pub(crate) mod history;
 pub(crate) mod item_counts;

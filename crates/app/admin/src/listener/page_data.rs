@@ -45,6 +45,10 @@ const OVERVIEW_DATA: &[&[&str]] = &[PROBLEMS, FLOWS, NODES];
 /// The data that [`LOG_SOURCES_ROUTE`] lists. Filters that predate that route protect it too.
 const LOG_SOURCES_DATA: &[&[&str]] = &[TARGETS, COMPONENT_DETAILS];
 
+const FORWARDING_ROUTE: &str = "/api/v1/forwarding";
+/// The data that [`FORWARDING_ROUTE`] summarizes. Filters that predate that route protect it too.
+const FORWARDING_DATA: &[&[&str]] = &[COMPONENTS, RATES];
+
 /// The data of each page, by the first segment of its path.
 const PAGES: [(&str, &[&[&str]]); 16] = [
     ("", &[COMPONENTS, PROBLEMS, RATES, FLOWS, DELIVERY, DEAD_LETTERS, HISTORY, NODES, OVERVIEW]),
@@ -75,6 +79,7 @@ pub(super) fn api_routes_of(route: &str) -> impl Iterator<Item = &'static str> {
     let data = match route {
         OVERVIEW_ROUTE => OVERVIEW_DATA,
         LOG_SOURCES_ROUTE => LOG_SOURCES_DATA,
+        FORWARDING_ROUTE => FORWARDING_DATA,
         _ => PAGES.iter().find(|(page, _)| *page == name).map_or(&[][..], |(_, data)| *data),
     };
 

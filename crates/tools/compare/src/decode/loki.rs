@@ -3,6 +3,7 @@
 use anyhow::Result;
 use prost::Message;
 
+use super::INVALID_BYTES_FIELD;
 use super::Observation;
 use crate::record::{Fields, Record};
 use crate::time::Period;
@@ -58,6 +59,10 @@ pub fn decode(body: &[u8], period: Period) -> Result<Vec<Observation>> {
             let time = entry.timestamp.unwrap_or_default();
             let time = i128::from(time.seconds) * 1_000_000_000 + i128::from(time.nanos);
             let mut record = Record { fields: labels.clone(), ..Record::new("log line", text(&entry.line)) };
+            let values = entry.metadata.iter().map(|pair| &pair.value);
+            let chunks = [&entry.line].into_iter().chain(values).flat_map(|text| text.utf8_chunks());
+            let invalid: String = chunks.map(|chunk| chunk.invalid().escape_ascii().to_string()).collect();
+            record = record.with(INVALID_BYTES_FIELD, invalid);
             for pair in entry.metadata {
                 record = record.with(&format!("metadata[{}]", text(&pair.name)), text(&pair.value));
             }
@@ -98,6 +103,17 @@ fn split_quoted(text: &str) -> Option<(String, &str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_invalid_byte_differs_from_its_replacement() {
+        let decoded = [&b"a\xff"[..], "a\u{fffd}".as_bytes()].map(|line| {
+            let entries = vec![Entry { line: line.to_vec(), ..Entry::default() }];
+            let request = PushRequest { streams: vec![Stream { labels: b"{}".to_vec(), entries }] };
+            decode(&request.encode_to_vec(), Period::starting_now()).unwrap()
+        });
+
+        assert_ne!(decoded[0], decoded[1]);
+    }
 
     #[test]
     fn labels_are_unquoted() {

@@ -13,6 +13,9 @@ use crate::record::{Fields, Record};
 use crate::time::{Period, UnixNanos};
 use crate::transport::MAX_BODY_BYTES;
 
+/// The field of a log line that lists the bytes of its text and metadata that are not valid UTF-8.
+pub const INVALID_BYTES_FIELD: &str = "invalid_bytes";
+
 /// What a request contained.
 #[derive(Debug, PartialEq)]
 pub enum Observation {

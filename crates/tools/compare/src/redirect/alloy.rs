@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use sandbox::modules::{Location, Visitor, Walker};
 use syntax::ast::Block;
 
-use super::{Addresses, Transport, is_connection_setting};
+use super::{Addresses, Transport, is_connection_setting, own_address};
 use crate::edit::{Edits, blocks};
 
 /// Top-level blocks that are removed. The agents' own logs and traces always differ, `remotecfg` would load
@@ -50,11 +50,19 @@ const SHARED_FILES: [(&str, &str); 5] = [
     ("otelcol.storage.file", "directory"),
 ];
 
+/// Stages that select lines at random or by their timing, and the arguments with which they keep all lines.
+const SELECTING_STAGES: [(&str, &[(&str, &str)]); 2] = [
+    ("stage.limit", &[("rate", "1000000000"), ("burst", "1000000000")]),
+    ("stage.sampling", &[("rate", "1")]),
+];
+
 /// Rewrites configuration files.
 pub struct Redirect<'a> {
     pub addresses: &'a mut dyn Addresses,
     /// The blocks that were removed.
     pub removed: Vec<String>,
+    /// The components that have a `stage.metrics`.
+    pub with_stage_metrics: Vec<String>,
 }
 
 impl Visitor for Redirect<'_> {
@@ -82,6 +90,10 @@ impl Visitor for Redirect<'_> {
                     edits.remove(settings, |name| MYSQL_UPDATES.contains(&name));
                 }
             }
+            "loki.process" => self.stages(block, id, edits),
+            "prometheus.scrape" => {
+                own_address::redirect(block, location, self.addresses.own_metrics(), edits)
+            }
             "prometheus.remote_write" => self.endpoints(block, id, "/api/v1/write", edits)?,
             "loki.write" => self.endpoints(block, id, "/loki/api/v1/push", edits)?,
             "pyroscope.write" => self.endpoints(block, id, "", edits)?,
@@ -94,10 +106,29 @@ impl Visitor for Redirect<'_> {
     }
 }
 
-impl Redirect<'_> {
+impl<'a> Redirect<'a> {
+    /// Creates a rewriter that takes its addresses from `addresses`.
+    pub fn new(addresses: &'a mut dyn Addresses) -> Self {
+        Self { addresses, removed: Vec::new(), with_stage_metrics: Vec::new() }
+    }
     /// Returns the rewritten text of a file, or of all `*.alloy` files in a directory.
     pub fn path(&mut self, path: &Path) -> Result<String> {
         Walker::new(self).path(path)
+    }
+
+    /// Visits the stages of a `loki.process` component or a `stage.match`.
+    fn stages(&mut self, parent: &Block, id: &str, edits: &mut Edits) {
+        for stage in parent.body.blocks() {
+            let name = stage.full_name();
+            if let Some((_, arguments)) = SELECTING_STAGES.iter().find(|(selecting, _)| *selecting == name) {
+                arguments.iter().for_each(|(argument, value)| edits.set(stage, argument, value));
+                self.removed.push(format!("{name} of {id}"));
+            } else if name == "stage.match" {
+                self.stages(stage, id, edits);
+            } else if name == "stage.metrics" && !self.with_stage_metrics.iter().any(|other| other == id) {
+                self.with_stage_metrics.push(id.to_owned());
+            }
+        }
     }
 
     fn endpoints(&mut self, block: &Block, id: &str, path: &str, edits: &mut Edits) -> Result<()> {
@@ -231,7 +262,7 @@ mod tests {
             std::fs::write(directory.path().join(name), text).unwrap();
         }
         let mut addresses = Numbered::default();
-        let mut redirect = Redirect { addresses: &mut addresses, removed: Vec::new() };
+        let mut redirect = Redirect::new(&mut addresses);
         let text = redirect.path(&directory.path().join(files[0].0))?;
         assert!(!syntax::parse("rewritten", &text).1.has_errors(), "{text}");
         Ok((text, addresses.0))

@@ -3,6 +3,7 @@
 
 mod alloy;
 mod opentelemetry;
+mod own_address;
 mod prometheus;
 mod yaml;
 
@@ -25,6 +26,9 @@ pub enum Transport {
 
 /// Provides one agent's local addresses.
 pub trait Addresses {
+    /// Returns the address at which the agent scrapes its own metrics.
+    fn own_metrics(&self) -> SocketAddr;
+
     /// Returns the address that a writer's endpoint sends to.
     fn writer(&mut self, name: &str) -> Result<SocketAddr>;
     /// Returns the address that a listener binds.
@@ -39,6 +43,8 @@ pub struct Rewritten {
     pub text: String,
     /// The parts that were removed, or whose output is not received.
     pub disabled: Vec<String>,
+    /// The components that have a `stage.metrics`, whose results only a scrape of the agent reveals.
+    pub with_stage_metrics: Vec<String>,
 }
 
 /// Rewrites the configuration for one agent, which stores its data in the directory `storage`.
@@ -53,9 +59,13 @@ pub fn rewrite(
 
     match programs.reference {
         Reference::Alloy => {
-            let mut redirect = alloy::Redirect { addresses, removed: Vec::new() };
+            let mut redirect = alloy::Redirect::new(addresses);
             let text = redirect.path(path)?;
-            Ok(Rewritten { text, disabled: redirect.removed })
+            Ok(Rewritten {
+                text,
+                disabled: redirect.removed,
+                with_stage_metrics: redirect.with_stage_metrics,
+            })
         }
         Reference::Prometheus => {
             let file = std::path::absolute(path)?;
@@ -83,6 +93,9 @@ struct Numbered(Vec<String>);
 
 #[cfg(test)]
 impl Addresses for Numbered {
+    fn own_metrics(&self) -> SocketAddr {
+        ([127, 0, 0, 1], 0).into()
+    }
     fn writer(&mut self, name: &str) -> Result<SocketAddr> {
         self.0.push(name.to_owned());
         Ok(([127, 0, 0, 1], self.0.len() as u16).into())

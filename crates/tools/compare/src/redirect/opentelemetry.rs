@@ -53,7 +53,11 @@ pub fn rewrite(
         }
     }
 
-    Ok(Rewritten { text: yaml::document(config), disabled: redirect.disabled })
+    Ok(Rewritten {
+        text: yaml::document(config),
+        disabled: redirect.disabled,
+        with_stage_metrics: Vec::new(),
+    })
 }
 
 /// Rejects keys such as `exporters::otlp::endpoint`, which would override the rewritten settings.

@@ -34,7 +34,7 @@ pub fn rewrite(mut config: Section, directory: &Path, addresses: &mut dyn Addres
     }
 
     rewrite_paths(&mut config, directory);
-    Ok(Rewritten { text: yaml::document(config), disabled })
+    Ok(Rewritten { text: yaml::document(config), disabled, with_stage_metrics: Vec::new() })
 }
 
 /// Removes log files and makes other paths absolute. Prometheus resolves them against the directory of its
