@@ -98,6 +98,16 @@ impl Context<'_> {
         self.status.state == Some(NodeState::Participant) && self.status.synced && self.status.ready
     }
 
+    /// Returns whether this node may claim a key that no participant has discovered, although it is none itself.
+    /// It would otherwise collect less than it does alone.
+    pub(super) fn may_own_unassigned(&self) -> bool {
+        let has_participants = !self.placement.ids.is_empty();
+        self.status.state == Some(NodeState::Viewer)
+            && self.status.synced
+            && self.status.ready
+            && has_participants
+    }
+
     /// Returns whether a key is more likely to be scraped here than on `peer`.
     pub(super) fn is_steadier_than(&self, peer: PeerId) -> bool {
         self.may_own() && self.stalled.contains(&self.name(peer)) && !self.stalled.contains(&self.settings.me)

@@ -224,7 +224,7 @@ impl Domain {
             entry.forget_departed_peers(cx.peers);
             entry.retain_witnesses(&cx.placement.ids);
             entry.reset_backoff(cx.now.mono_ms);
-            if !entry.awaits_surge(cx, *key) && entry.advance(cx, &self.name, *key) {
+            if !entry.awaits_surge(cx, *key) && entry.advance(cx, &self.name, *key, self.is_compared) {
                 self.pending_keys.insert(*key);
             } else {
                 self.pending_keys.remove(key);
@@ -248,7 +248,7 @@ impl Domain {
             self.pending_keys.remove(&key);
             return;
         };
-        if entry.advance(cx, &self.name, key) {
+        if entry.advance(cx, &self.name, key, self.is_compared) {
             self.pending_keys.insert(key);
         } else {
             self.pending_keys.remove(&key);
@@ -323,8 +323,14 @@ pub(super) fn announce_forgotten(cx: &mut Context<'_>, domain: &Name, key: u64) 
 }
 
 impl Entry {
-    /// Performs the due work for this key. Returns whether more is pending.
-    pub(super) fn advance(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
+    /// Performs the due work for this key. Returns whether more is pending. See [`Domain::is_compared`].
+    pub(super) fn advance(
+        &mut self,
+        cx: &mut Context<'_>,
+        domain: &Name,
+        key: u64,
+        is_compared: bool,
+    ) -> bool {
         self.announce_removal_if_due(cx, domain, key);
 
         match (&self.token, cx.candidate(key, self)) {
@@ -342,20 +348,46 @@ impl Entry {
                 }
                 !has_ended
             }
-            (TokenState::Wanting(_), Candidate::Me) if cx.may_own_key(domain, key, self) => {
+            (TokenState::Wanting(_), candidate)
+                if self.may_claim(cx, domain, key, candidate, is_compared) =>
+            {
                 self.advance_claim(cx, domain, key);
                 matches!(self.token, TokenState::Wanting(_))
             }
             (TokenState::Wanting(_), _) => {
                 self.cancel_claim(cx);
-                self.advance_unclaimed(cx, domain, key)
+                self.advance_unclaimed(cx, domain, key, is_compared)
             }
-            _ => self.advance_unclaimed(cx, domain, key),
+            _ => self.advance_unclaimed(cx, domain, key, is_compared),
+        }
+    }
+
+    fn may_claim(
+        &self,
+        cx: &Context<'_>,
+        domain: &Name,
+        key: u64,
+        candidate: Candidate,
+        is_compared: bool,
+    ) -> bool {
+        match candidate {
+            Candidate::Me => cx.may_own_key(domain, key, self),
+            // In a compared domain, the participants are about to discover the key, or have seen it deleted.
+            Candidate::Unassigned => {
+                !is_compared && cx.may_own_unassigned() && !cx.is_dropped_by_witness(self)
+            }
+            Candidate::Peer(_) => false,
         }
     }
 
     /// Like `advance`, for a key that is held, idle or has a cancelled claim.
-    fn advance_unclaimed(&mut self, cx: &mut Context<'_>, domain: &Name, key: u64) -> bool {
+    fn advance_unclaimed(
+        &mut self,
+        cx: &mut Context<'_>,
+        domain: &Name,
+        key: u64,
+        is_compared: bool,
+    ) -> bool {
         if !self.discovered() || !cx.status.synced {
             return !matches!(self.token, TokenState::Idle);
         }
@@ -367,7 +399,7 @@ impl Entry {
         }
 
         match (&self.token, cx.candidate(key, self)) {
-            (TokenState::Idle, Candidate::Me) if cx.may_own_key(domain, key, self) => {
+            (TokenState::Idle, candidate) if self.may_claim(cx, domain, key, candidate, is_compared) => {
                 self.begin_claim(cx, domain, key);
                 matches!(self.token, TokenState::Wanting(_))
             }

@@ -114,6 +114,12 @@ impl Domain {
             TokenState::Wanting(_) if cx.mutant(Mutant::WrongTieBreak) => entry.report_free(cx, from),
             // If two nodes want a key, the proposed owner keeps its claim. While views differ, both may.
             TokenState::Wanting(_) if candidate == Candidate::Me || cx.terminating() => WantDecision::Busy,
+            // Two viewers would otherwise keep yielding to each other.
+            TokenState::Wanting(_)
+                if candidate == Candidate::Unassigned && cx.settings.me < cx.name(from) =>
+            {
+                WantDecision::Busy
+            }
             TokenState::Wanting(_) => {
                 entry.token = TokenState::Idle;
                 entry.report_free(cx, from)

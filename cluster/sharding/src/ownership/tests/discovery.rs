@@ -281,3 +281,25 @@ fn stale_node_drops_the_keys_that_it_took_over_before_it_noticed() {
     assert!(harness.owners(deleted).is_empty());
     assert_eq!(harness.owners(local), ["c"], "no other node has ever discovered it");
 }
+
+#[test]
+fn one_viewer_holds_the_keys_that_no_participant_has_in_an_uncompared_domain() {
+    let nodes = [("a", NodeState::Participant), ("b", NodeState::Viewer), ("c", NodeState::Viewer)];
+
+    for (is_compared, owners_of_own_key) in [(true, 0), (false, 1)] {
+        let mut harness = Harness::new(&["a", "b", "c"]);
+        for (name, keys) in [("a", &[1][..]), ("b", &[1, 2]), ("c", &[1, 2])] {
+            harness.keys(name, keys.iter().copied());
+            harness.machines.get_mut(name).unwrap().set_compared(DOMAIN, is_compared);
+        }
+        nodes.iter().for_each(|(name, _)| harness.view_with_states(name, &nodes));
+        harness.advance(10_000);
+
+        assert_eq!(harness.owners(1), ["a"]);
+        assert_eq!(harness.owners(2).len(), owners_of_own_key);
+
+        harness.keys("a", [1, 2]);
+        harness.advance(10_000);
+        assert_eq!(harness.owners(2), ["a"]);
+    }
+}
