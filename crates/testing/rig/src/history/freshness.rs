@@ -64,6 +64,10 @@ fn deadline_ms(history: &History, stale: TimeRange) -> i64 {
 
     // A target waits once for all nodes that were lost while they may have had a backlog.
     let wait_ms = history.settings.backlog_wait_ms;
+    // A suspended node still has its last samples, which its targets' next ones must not overtake.
+    let suspensions = history.suspensions.iter().map(|node| node.span).filter(|span| span.overlaps(stale));
+    deadline_ms += suspensions.map(|span| span.to_ms - span.from_ms).sum::<i64>().min(wait_ms);
+
     let recent = TimeRange::new(stale.from_ms - wait_ms - history.settings.detection_ms, stale.to_ms);
     let incidents = history.outages.iter().copied().chain(impairments);
     let first_incident_ms = incidents.map(|span| span.from_ms).min().unwrap_or(i64::MAX);
