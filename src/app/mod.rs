@@ -376,7 +376,7 @@ impl App {
             .with(prometheus_components::scrape::NodeName(clustering::node_name(&flags.cluster)))
             .with(scrape::ScrapeLimits { max_body_size: flags.scrape_max_body_size });
         if let Some(cluster) = cluster {
-            let backlog_wait = prometheus_components::remote_write::BacklogWait(flags.cluster.backlog_wait);
+            let backlog_wait = lifecycle::BacklogWait(flags.cluster.backlog_wait);
             services = lifecycle::with_cluster(services, cluster, backlog_wait);
         }
         // Whichever component stored data first would create the directory with the default mode. An error

@@ -12,6 +12,8 @@ type Test = (&'static str, &'static str);
 const MONITORS: Test = ("tests/scenarios/kubernetes.rs", "nodes_share_service_monitor_targets");
 const LOGS: Test =
     ("tests/scenarios/pod_logs.rs", "nodes_share_logs_without_loss_or_duplicates_on_join_and_leave");
+/// The OTLP exporters differ only in their transport.
+const OTLP_HTTP: Test = ("tests/simulation/tests/it/comparison.rs", "steady_cluster_equals_one_node");
 const NGINX: Test = (
     "tests/scenarios/shared_receivers.rs",
     "nodes_with_different_tokens_share_nginx_but_those_with_different_tenants_do_not",
@@ -27,6 +29,7 @@ const OTHER_TESTS: &[(&str, Test)] = &[
     ("loki.source.kubernetes", LOGS),
     ("loki.source.kubernetes_events", LOGS),
     ("loki.source.podlogs", LOGS),
+    ("otelcol.exporter.otlp", OTLP_HTTP),
     ("otelcol.receiver.nginx", NGINX),
     ("prometheus.operator.podmonitors", MONITORS),
     ("prometheus.operator.probes", MONITORS),

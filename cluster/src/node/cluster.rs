@@ -39,6 +39,7 @@ use super::{
     start::{Environment, RunningNode, start},
     status::StatusReader,
 };
+use crate::transport::Connector;
 use crate::{
     auth::Key,
     claims::{ClaimId, Claims},
@@ -80,6 +81,7 @@ struct Shared {
     handle: Handle,
     node: RunningNode,
     inbound: Inbound,
+    connector: Arc<dyn Connector>,
     next_claim: AtomicU64,
     discoveries: DiscoveryStatuses,
     next_owners: ArcSwap<HashMap<u64, NextOwner>>,
@@ -168,6 +170,7 @@ impl Cluster {
 
         let config = Arc::new(config);
         let metrics = Arc::new(Metrics::new(&config.cluster_name, registry)?);
+        let connector = environment.connector.clone();
         let node = start(config.clone(), metrics, environment);
 
         let shared = Shared {
@@ -176,6 +179,7 @@ impl Cluster {
             config,
             handle: handle.clone(),
             node,
+            connector,
             next_claim: AtomicU64::new(1),
             discoveries: DiscoveryStatuses::default(),
             next_owners: ArcSwap::default(),
@@ -362,6 +366,16 @@ impl Cluster {
     #[must_use]
     pub fn lost_nodes(&self) -> Vec<LostNode> {
         self.shared.node.status.lost_nodes()
+    }
+
+    /// Returns whether the process of a lost node still exists, so that it may resume. Its host then accepts
+    /// connections for it, unlike a host that has failed.
+    pub async fn is_paused(&self, node: &LostNode) -> bool {
+        /// A takeover waits for the result, so this covers little more than one round trip between regions.
+        const CONNECT_TIMEOUT: Duration = Duration::from_millis(300);
+
+        node.may_be_paused()
+            && timeout(CONNECT_TIMEOUT, self.shared.connector.is_listening(node.addr)).await.unwrap_or(false)
     }
 
     /// Returns when this node last gained a member that had been running for a while, as after a partition.

@@ -17,4 +17,7 @@ pub(crate) trait Connector: Send + Sync + 'static {
     /// # Errors
     /// The most specific cause that can be determined.
     async fn connect(&self, addr: SocketAddr) -> Result<Pipe, ConnectError>;
+
+    /// Returns whether the host accepts a connection to `addr`, which needs no action of the listening process.
+    async fn is_listening(&self, addr: SocketAddr) -> bool;
 }

@@ -72,6 +72,9 @@ pub(crate) struct Http2 {
 
 #[async_trait]
 impl Connector for Http2 {
+    async fn is_listening(&self, addr: SocketAddr) -> bool {
+        TcpStream::connect(addr).await.is_ok()
+    }
     async fn connect(&self, addr: SocketAddr) -> Result<Pipe, ConnectError> {
         let socket = TcpStream::connect(addr).await.map_err(tcp_error)?;
         socket.set_nodelay(true).map_err(tcp_error)?;

@@ -229,17 +229,24 @@ struct Endpoint {
     addr: SocketAddr,
 }
 
-#[async_trait]
-impl Connector for Endpoint {
-    async fn connect(&self, addr: SocketAddr) -> Result<Pipe, ConnectError> {
+impl Endpoint {
+    async fn find_listener(&self, addr: SocketAddr) -> Option<mpsc::Sender<Pipe>> {
         self.network.wait_for_link(self.addr, addr).await;
         self.network.wait_for_link(addr, self.addr).await;
-        if self.network.state.lock().refused.contains(&(self.addr, addr)) {
-            return Err(ConnectError::ConnectionRefused);
-        }
 
-        let listener =
-            self.network.state.lock().listeners.get(&addr).cloned().ok_or(ConnectError::ConnectionRefused)?;
+        let state = self.network.state.lock();
+        state.listeners.get(&addr).filter(|_| !state.refused.contains(&(self.addr, addr))).cloned()
+    }
+}
+
+#[async_trait]
+impl Connector for Endpoint {
+    async fn is_listening(&self, addr: SocketAddr) -> bool {
+        self.find_listener(addr).await.is_some()
+    }
+
+    async fn connect(&self, addr: SocketAddr) -> Result<Pipe, ConnectError> {
+        let listener = self.find_listener(addr).await.ok_or(ConnectError::ConnectionRefused)?;
         let (outgoing, their_incoming) = self.network.spawn_pump(self.addr, addr);
         let (their_outgoing, incoming) = self.network.spawn_pump(addr, self.addr);
         let accepted = Pipe { outgoing: their_outgoing, incoming: chunks(their_incoming) };

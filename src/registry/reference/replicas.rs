@@ -33,6 +33,10 @@ fn behavior(replicas: Replicas) -> String {
             "The broker divides the messages among the nodes that have the same consumer group or subscription."
         }
         Replicas::Leader => "One node does the work, and another takes over if it fails.",
+        Replicas::Ordered => {
+            "Each node sends the data that reaches it. Metrics wait for older ones of their resource on other nodes, \
+             unless `clustering` is disabled."
+        }
         Replicas::Routed(related) => {
             let data = related_data(related);
             return format!("The nodes forward all {data} to one of them, unless `clustering` is disabled.");
@@ -93,6 +97,7 @@ mod tests {
             Replicas::Brokered => 3,
             Replicas::Leader => 4,
             Replicas::Routed(_) => 5,
+            Replicas::Ordered => 6,
             Replicas::Local => 8,
         }
     }
@@ -156,9 +161,7 @@ mod tests {
         for Registration { name, replicas, arguments, exports, .. } in implemented() {
             let has = |name| arguments().field(name).is_some_and(|field| field.effect == Effect::Applied);
 
-            let declares_block =
-                matches!(replicas, Replicas::Clustered(_) | Replicas::Combined | Replicas::Routed(_));
-            assert_eq!(has("clustering"), declares_block, "the `clustering` block of {name}");
+            assert_eq!(has("clustering"), replicas.can_share(), "the `clustering` block of {name}");
 
             if matches!(replicas, Replicas::Exports(_)) {
                 assert!(exports().field("targets").or(exports().field("output")).is_some(), "{name}");

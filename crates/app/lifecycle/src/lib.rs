@@ -9,8 +9,8 @@ mod shutdown;
 
 use cluster::Cluster;
 use component::Services;
-use prometheus_components::remote_write::BacklogWait;
 use prometheus_components::scrape::ClaimDirectory;
+pub use sink::BacklogWait;
 
 pub use admission::Admission;
 pub use shutdown::Shutdown;

@@ -18,13 +18,15 @@ pub enum Replicas {
     Leader,
     /// The result needs related data on one node, so the nodes forward that to one owner.
     Routed(Related),
+    /// Each node sends the data that reaches it, and the nodes keep each series in order together.
+    Ordered,
 }
 
 impl Replicas {
     /// Whether nodes with equal [footprints](crate::Footprint) can share the component's work.
     #[must_use]
     pub const fn can_share(self) -> bool {
-        matches!(self, Self::Clustered(_) | Self::Combined | Self::Routed(_))
+        matches!(self, Self::Clustered(_) | Self::Combined | Self::Routed(_) | Self::Ordered)
     }
 }
 

@@ -9,6 +9,7 @@ mod endpoint_key;
 mod footprint;
 mod idle_probe;
 mod names;
+mod ordering;
 mod outputs;
 mod post;
 mod queue_dirs;
@@ -22,15 +23,16 @@ mod transport;
 mod writer;
 
 pub use self::transfer::{Impairment, ProbeCoverage, Reachability, Transfer, Transfers};
-pub use ::transfer::Router as BacklogRouter;
 #[doc(hidden)]
 pub use ::transfer::fuzz_frame;
+pub use ::transfer::{Adapter as BacklogAdapter, Router as BacklogRouter, Unchanged};
 pub use counters::queue_counters;
 pub use disk_queue::DiskQueue;
 pub use endpoint_key::{EndpointKey, Tolerance, TransferScope};
 pub use footprint::{declare_client, declare_headers};
 pub use idle_probe::{ConnectionCheck, ProbeStart};
 pub use names::{EndpointIdentity, validate_endpoints};
+pub use ordering::{BacklogWait, Destination, OrderingRegistration, PushGroup, QueueOrdering};
 pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
 pub use queue_dirs::{endpoint_dir, is_drained, remove_if_drained};

@@ -1,13 +1,17 @@
 //! The input of an exporter: passes telemetry to the endpoints, and adds it to each endpoint's queue.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicI64;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::UNIX_EPOCH;
 
 use model::flow::{Capacity, Consume, MetadataPolicy, QueueControl, Signal as _, TenantKey, Visitor};
 use otlp::{Kind, Otlp, Telemetry};
 use sink::Outputs;
+use sink::PushGroup;
 
 use super::metric_sources;
+use super::metric_sources::Scope;
 use super::metrics::Metrics;
 use super::payload::{ORDERED, QueuedTelemetry};
 use super::queue_limit::QueueLimit;
@@ -73,6 +77,11 @@ pub(super) struct QueueInput {
     pub(super) next_source: AtomicU64,
     /// Set if the exporter delivers a request in parts. After a crash, payloads are sent again whole.
     pub(super) payload_limit: Option<PayloadLimit>,
+    /// Set if the queue can wait for other nodes.
+    pub(super) push_group: Option<PushGroup>,
+    /// The latest arrival in milliseconds since the epoch. Held payloads are sorted by that time, so it must not
+    /// go back with the clock.
+    pub(super) last_arrival: AtomicI64,
     pub(super) batch_limits: Arc<BatchLimits>,
 }
 
@@ -96,6 +105,8 @@ impl Consume<Otlp> for QueueInput {
         let target = self.batch_limits.target(self.target.kind);
         let (max_items, max_bytes) = self.target.queue.request_limits();
 
+        let now = wall_clock::since(UNIX_EPOCH).as_millis() as i64;
+        let time = self.last_arrival.fetch_max(now, Ordering::Relaxed).max(now);
         let mut payloads = Vec::new();
         for (headers, telemetry) in self.group(telemetry) {
             let pieces = telemetry.split(max_items, max_bytes);
@@ -107,7 +118,8 @@ impl Consume<Otlp> for QueueInput {
                 };
 
                 let to_payload = |part| {
-                    QueuedTelemetry::new(part, source, headers.clone(), acknowledge).with_batch_target(target)
+                    QueuedTelemetry::new(part, source, time, headers.clone(), acknowledge)
+                        .with_batch_target(target)
                 };
                 payloads.extend(parts.into_iter().map(to_payload));
             }
@@ -128,7 +140,10 @@ impl QueueInput {
     fn assign_sources(&self, telemetry: Telemetry) -> Vec<(u64, Telemetry)> {
         match self.target.kind {
             Kind::Metrics if self.target.is_serial() => vec![(ORDERED, telemetry)],
-            Kind::Metrics => metric_sources::divide(telemetry),
+            Kind::Metrics => {
+                let is_shared = self.push_group.as_ref().is_some_and(|group| group.get().is_some());
+                metric_sources::divide(telemetry, if is_shared { Scope::Cluster } else { Scope::Node })
+            }
             Kind::Traces | Kind::Logs => vec![(self.next_source.fetch_add(1, Ordering::Relaxed), telemetry)],
         }
     }

@@ -13,6 +13,7 @@ pub mod loadbalancing;
 pub mod loki;
 mod metric_sources;
 mod metrics;
+mod ordering;
 pub mod otlp;
 pub mod otlphttp;
 mod payload;
@@ -57,6 +58,7 @@ use crate::{Consumer, Exports};
 use cookies::CookieJar;
 use input::{ExporterInput, LimitedInput, QueueInput};
 use metrics::{BackendMetrics, MetricSets, Metrics};
+use ordering::{Clustering, MetricOrdering};
 use payload::ORDERED;
 pub use payload::QueuedTelemetry;
 use protocol::{Options, Sender, Transport, WireFormat};
@@ -64,6 +66,8 @@ pub use queue::{Retry, SendingQueue};
 use queue_limit::QueueLimit;
 use redistribute::PeerBacklogRouter;
 use route::{Router, Routing};
+use sink::OrderingRegistration;
+use sink::Unchanged;
 
 /// An exporter that sends OTLP.
 pub trait OtlpExporter: Send + Sync + 'static {
@@ -74,8 +78,15 @@ pub trait OtlpExporter: Send + Sync + 'static {
     /// Whether telemetry is load-balanced over the targets. Otherwise each target receives all data of its
     /// signal.
     const IS_LOAD_BALANCED: bool = false;
+    /// Whether the nodes of a cluster keep the metrics of each resource in order together.
+    const ORDERS_METRICS: bool = false;
     /// The component's arguments.
     type Arguments: Block + Clone + PartialEq + Send + Sync + 'static;
+
+    /// Returns the `clustering` block of an exporter that [orders metrics](Self::ORDERS_METRICS).
+    fn clustering(_arguments: &Self::Arguments) -> Option<&Clustering> {
+        None
+    }
 
     /// Returns the targets. A signal without a configured address has none.
     fn targets(arguments: &Self::Arguments) -> Vec<Target>;
@@ -133,6 +144,8 @@ pub struct ExportWriter<E> {
     router: Option<Arc<Router>>,
     /// Set only in a cluster.
     transfers: Option<Arc<Transfers<QueuedTelemetry>>>,
+    /// Set only in a cluster.
+    ordering: Option<MetricOrdering>,
     /// The history of each Kafka queue, by its directory.
     kafka_histories: Mutex<HashMap<PathBuf, Arc<KafkaHistory>>>,
     batch_limits: Arc<BatchLimits>,
@@ -154,7 +167,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
     type Delivery = RunningEndpoint;
 
     fn new(
-        _: &E::Arguments,
+        arguments: &E::Arguments,
         setup: &Setup,
         outputs: Arc<Outputs<Otlp>>,
     ) -> Result<(Self, impl Consume<Otlp> + 'static), BuildError> {
@@ -169,7 +182,14 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 
         let transfers = Transfers::new(setup);
         let kafka_histories = Mutex::default();
-        Ok((Self { router, transfers, kafka_histories, batch_limits, kind: PhantomData }, input))
+        let ordering = E::ORDERS_METRICS.then(|| MetricOrdering::new(setup)).flatten();
+        let writer = Self { router, transfers, ordering, kafka_histories, batch_limits, kind: PhantomData };
+        writer.update(arguments);
+        Ok((writer, input))
+    }
+
+    fn update(&self, arguments: &E::Arguments) {
+        self.ordering.iter().for_each(|ordering| ordering.update(E::clustering(arguments)));
     }
 
     fn set_consumers(&self, arguments: &E::Arguments, outputs_by_name: &[NamedConsumer<'_, Otlp>]) {
@@ -261,6 +281,10 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         };
         let memory = config.buffer.memory_bytes as u64;
         let opened = OpenedDelivery::new(&config, |_| counters).map_err(net::classified)?;
+        let ordering = self.ordering.as_ref().filter(|_| target.needs_order());
+        if ordering.is_some() {
+            opened.enable_coordination();
+        }
         let queue = opened.endpoint().clone();
         let options = target.options(memory, host, content_type);
         exporter_metrics.update_queue_gauges(&queue.status(), options.capacity);
@@ -280,10 +304,12 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         // The name includes the signal.
         let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: Tolerance::None };
         let transfer = self.transfers.as_ref().map(|transfers| {
+            let adapter =
+                ordering.map_or_else(|| Arc::new(Unchanged) as _, |ordering| ordering.backlog_adapter(name));
             let transfer = if target.may_queue_credentials() {
-                transfers.register_confidential(scope, &queue)
+                transfers.register_confidential(scope, &queue, adapter)
             } else {
-                transfers.register(scope, &queue)
+                transfers.register_with(scope, &queue, adapter)
             };
 
             let transfer = match &self.router {
@@ -299,8 +325,14 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             transfer.with_probe(coverage, move |headers| prober.clone().probe(headers))
         });
 
+        let registration = ordering.map(|ordering| ordering.register(scope, target, &sender, dir));
+        if let Some((registration, transfer)) = registration.as_ref().zip(transfer.as_ref()) {
+            registration.report_waits_to(transfer.impairment());
+        }
+
         let delivery = RunningEndpoint {
             transfer,
+            ordering: registration,
             delivery: opened.start(sender, &Handle::current()),
             redistribution: self.router.clone().map(|router| (router, target.clone())),
             kafka_history,
@@ -315,6 +347,8 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
             payload_limit: None,
+            push_group: ordering.map(MetricOrdering::group),
+            last_arrival: <_>::default(),
             batch_limits: self.batch_limits.clone(),
         };
         Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
@@ -330,6 +364,12 @@ impl Target {
     /// points in the order of their arrival, and more lanes would only make messages and objects smaller.
     fn is_serial(&self) -> bool {
         self.kind == Kind::Metrics && self.transport != TransportConfig::Direct
+    }
+
+    /// Returns whether the data must wait for other nodes. A client that waits for the server's response keeps
+    /// its own order.
+    fn needs_order(&self) -> bool {
+        self.kind == Kind::Metrics && self.queue.ack_mode(&self.retry) == payload::AckMode::Stored
     }
 
     /// Returns whether the queued request metadata may be more than a tenant.
@@ -402,6 +442,7 @@ pub struct RunningEndpoint {
     redistribution: Option<(Arc<Router>, Target)>,
     /// Moves the backlog to another node when this one leaves its cluster.
     transfer: Option<Transfer<QueuedTelemetry>>,
+    ordering: Option<OrderingRegistration<QueuedTelemetry>>,
     kafka_history: Option<Arc<KafkaHistory>>,
     syslog_sender: Option<Arc<syslog::Sender>>,
     /// The endpoint's metrics, which are unregistered when it is dropped.
@@ -423,7 +464,9 @@ impl RunningDelivery for RunningEndpoint {
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {
         let removed = self.redistribution.filter(|(router, target)| !router.contains(&target.address));
-        let Some((router, target)) = removed else { return self.delivery.shutdown(deadline).await };
+        let Some((router, target)) = removed else {
+            return OrderingRegistration::shut_down(self.ordering, self.delivery, deadline).await;
+        };
         self.transfer.iter().for_each(Transfer::withdraw);
 
         let queue = self.delivery.endpoint().clone();
@@ -446,11 +489,11 @@ impl RunningDelivery for RunningEndpoint {
     }
 
     async fn evacuate(self) -> DrainResult {
-        Transfer::evacuate(self.transfer, self.delivery).await
+        OrderingRegistration::evacuate(self.ordering, self.transfer, self.delivery).await
     }
 
     async fn exit(self) -> DrainResult {
-        Transfer::exit(self.transfer, self.delivery).await
+        OrderingRegistration::exit(self.ordering, self.transfer, self.delivery).await
     }
 }
 

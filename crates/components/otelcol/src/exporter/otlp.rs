@@ -11,6 +11,7 @@ use otlp::Kind;
 use sink::ProbeStart;
 use syntax::{Block, ByteSize, Secret};
 
+use super::ordering::Clustering;
 use super::protocol::WireFormat;
 use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
@@ -33,6 +34,9 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
+    /// Overrides which nodes of a cluster keep metrics in order together.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// Has no effect: the component's own metrics have no high-cardinality labels.
     #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
@@ -215,7 +219,12 @@ pub struct Grpc;
 
 impl OtlpExporter for Grpc {
     const NAME: &'static str = "otelcol.exporter.otlp";
+    const ORDERS_METRICS: bool = true;
     type Arguments = Arguments;
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
 
     fn targets(arguments: &Arguments) -> Vec<Target> {
         let Arguments { client, timeout, sending_queue, retry_on_failure, .. } = arguments;

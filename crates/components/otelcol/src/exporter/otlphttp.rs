@@ -11,6 +11,7 @@ use otlp::Kind;
 use sink::ProbeStart;
 use syntax::{Block, ByteSize, Secret};
 
+use super::ordering::Clustering;
 use super::protocol::WireFormat;
 use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
@@ -39,6 +40,9 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
+    /// Overrides which nodes of a cluster keep metrics in order together.
+    #[syntax(block)]
+    pub clustering: Option<Clustering>,
     /// Has no effect: the component's own metrics have no high-cardinality labels.
     #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
@@ -229,7 +233,12 @@ pub struct Http;
 
 impl OtlpExporter for Http {
     const NAME: &'static str = "otelcol.exporter.otlphttp";
+    const ORDERS_METRICS: bool = true;
     type Arguments = Arguments;
+
+    fn clustering(arguments: &Arguments) -> Option<&Clustering> {
+        arguments.clustering.as_ref()
+    }
 
     fn targets(arguments: &Arguments) -> Vec<Target> {
         Kind::ALL.into_iter().filter_map(|kind| target(arguments, kind)).collect()

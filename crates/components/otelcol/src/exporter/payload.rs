@@ -13,7 +13,6 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader, Records, StreamId};
@@ -68,9 +67,14 @@ pub(super) struct Content {
 }
 
 impl QueuedTelemetry {
-    /// Wraps telemetry for the queue.
-    pub fn new(telemetry: Telemetry, source: u64, headers: Box<str>, acknowledge: AckMode) -> Self {
-        let time = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis() as i64);
+    /// Wraps telemetry that has arrived at `time`, in milliseconds since the epoch.
+    pub fn new(
+        telemetry: Telemetry,
+        source: u64,
+        time: i64,
+        headers: Box<str>,
+        acknowledge: AckMode,
+    ) -> Self {
         let items = telemetry.items() as u32;
         let (parts, receipts): (_, Vec<_>) =
             telemetry.into_parts().into_iter().map(|part| (part.bytes, part.receipt)).unzip();
@@ -194,6 +198,18 @@ impl Payload for QueuedTelemetry {
         self.content.source
     }
 
+    fn affinity(&self) -> u64 {
+        metric_sources::within_node(self.content.source)
+    }
+
+    fn can_move(_: u64) -> bool {
+        false
+    }
+
+    fn is_pushed(source: u64) -> bool {
+        metric_sources::is_shared(source)
+    }
+
     fn partition(&self) -> &str {
         &self.content.headers
     }
@@ -315,7 +331,7 @@ mod tests {
         let json = format!(r#"{{"resourceMetrics":[{resources}]}}"#);
         let bytes = otlp::from_json(Kind::Metrics, json.as_bytes()).unwrap();
         let telemetry = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap();
-        let payload = QueuedTelemetry::new(telemetry, ORDERED, Box::default(), AckMode::Stored);
+        let payload = QueuedTelemetry::new(telemetry, ORDERED, 0, Box::default(), AckMode::Stored);
 
         let runs = payload.resources(Kind::Metrics);
         let [(first, 2), (second, 1), (third, 1)] = runs[..] else { panic!("{runs:?}") };
@@ -333,7 +349,7 @@ mod tests {
             otlp::from_json(Kind::Logs, json.as_bytes()).unwrap()
         };
         let telemetry = Telemetry::validate(Kind::Logs, logs(&["a", "b", "c", "d"]).into()).unwrap();
-        let payload = QueuedTelemetry::new(telemetry, 7, "k: v\n".into(), AckMode::Stored);
+        let payload = QueuedTelemetry::new(telemetry, 7, 0, "k: v\n".into(), AckMode::Stored);
 
         let remainder = payload.without_rows(Kind::Logs, &|row| row % 2 == 0).unwrap();
 
@@ -350,7 +366,7 @@ mod tests {
         let receipt = model::Receipt::replayable(move |is_safe| reported.set(is_safe).unwrap());
         let part = otlp::Part { bytes: Bytes::from_static(b"\x0a\x00"), items: 1, origin: None, receipt };
         let telemetry = Telemetry::from_part(Kind::Logs, part);
-        let payload = QueuedTelemetry::new(telemetry, 1, Box::default(), AckMode::Stored);
+        let payload = QueuedTelemetry::new(telemetry, 1, 0, Box::default(), AckMode::Stored);
         assert_eq!(outcome.get(), None);
         payload.receipts().acknowledge();
         assert_eq!(outcome.get(), Some(&true));

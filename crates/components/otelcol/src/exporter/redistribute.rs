@@ -180,7 +180,7 @@ mod tests {
             br#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"name":"s"}]}]}]}"#,
         );
         let telemetry = Telemetry::validate(Kind::Traces, bytes.unwrap().into()).unwrap();
-        let payloads = [QueuedTelemetry::new(telemetry, 0, "a: 1\nb: 2\n".into(), AckMode::Stored)];
+        let payloads = [QueuedTelemetry::new(telemetry, 0, 0, "a: 1\nb: 2\n".into(), AckMode::Stored)];
         for is_acknowledged in [true, false] {
             let queue = Arc::new(MockQueue {
                 is_acknowledged,

@@ -3,34 +3,25 @@
 use http::HeaderValue;
 use model::Labels;
 use remote_write::TenantConfig;
+use sink::Destination;
 use sink::{EndpointKey, Tolerance, TransferScope};
 
 use super::EndpointConfig;
 use super::arguments::Endpoint;
 
-/// The identity of an endpoint in messages to other nodes.
-#[derive(Clone, Copy)]
-pub(super) struct Destination {
-    /// Finds the endpoint that continues this one's series, even after a rollout has changed it.
-    pub key: EndpointKey,
-    /// Is the same only for the same name, URL, user and tenant.
-    pub hash: u64,
-}
+/// Returns the identity of an endpoint in messages to other nodes.
+pub(super) fn identify(name: &str, config: &EndpointConfig) -> Destination {
+    let endpoint = &config.endpoint;
+    let tenant = static_tenant(config);
+    let user = endpoint.http_client.basic_auth.as_ref().map_or("", user_identity);
 
-impl Destination {
-    pub(super) fn new(name: &str, config: &EndpointConfig) -> Self {
-        let endpoint = &config.endpoint;
-        let tenant = static_tenant(config);
-        let user = endpoint.http_client.basic_auth.as_ref().map_or("", user_identity);
-
-        let parts = Labels::from_iter([
-            ("name", name),
-            ("tenant", &String::from_utf8_lossy(tenant.as_ref().map_or(&[], HeaderValue::as_bytes))),
-            ("url", &endpoint.url.identity()),
-            ("user", user),
-        ]);
-        Self { key: EndpointKey::new(scope(name, tenant.as_ref())), hash: parts.stable_hash() }
-    }
+    let parts = Labels::from_iter([
+        ("name", name),
+        ("tenant", &String::from_utf8_lossy(tenant.as_ref().map_or(&[], HeaderValue::as_bytes))),
+        ("url", &endpoint.url.identity()),
+        ("user", user),
+    ]);
+    Destination { key: EndpointKey::new(scope(name, tenant.as_ref())), hash: parts.stable_hash() }
 }
 
 /// As on a single node, a backlog follows an endpoint whose tenant was corrected.
@@ -80,7 +71,7 @@ mod tests {
         let arguments = syntax::decode_str(&users.map(block).concat(), &syntax::Scope::new()).unwrap();
 
         let named = ["a", "a-2"].into_iter().zip(RemoteWrite::endpoints(&arguments));
-        named.map(|(name, config)| Destination::new(name, &config).key).collect()
+        named.map(|(name, config)| identify(name, &config).key).collect()
     }
 
     #[test]

@@ -6,7 +6,6 @@ mod arguments;
 mod destination;
 mod forwarding;
 mod moved_series;
-mod ordering;
 mod post;
 pub mod sent;
 mod series;
@@ -18,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
-use component::{BuildError, Footprint, FootprintCell, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
+use component::{BuildError, Footprint, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
 use model::Batch;
 use model::flow::{Consume, Samples, Visitor};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
@@ -28,25 +27,19 @@ use remote_write::{
 };
 use scrape::TargetRegistry;
 use sink::{
-    EndpointIdentity, EndpointState, Impairment, Outputs, ProbeCoverage, RunningDelivery, StartedEndpoint,
-    Transfer, Transfers, Writer,
+    BacklogWait, EndpointIdentity, EndpointState, Impairment, OrderingRegistration, Outputs, ProbeCoverage,
+    PushGroup, QueueOrdering, RunningDelivery, StartedEndpoint, Transfer, Transfers, Writer,
 };
 use syntax::Block;
 use tokio::runtime::Handle;
 
 pub use arguments::Arguments;
 use arguments::Endpoint;
-use destination::Destination;
-use forwarding::{Forwarding, ForwardingMetrics, PushGroup};
+use forwarding::{Forwarding, ForwardingMetrics};
 use moved_series::MovedSeries;
-pub use ordering::BacklogWait;
-use ordering::{OrderingRegistration, SampleOrdering};
 use post::Poster;
 use sent::{SentSeries, WriterRegistry};
 use series::ActiveSeries;
-
-/// The [`PushGroup`] of all nodes that enable `clustering`.
-const EXPLICIT_GROUP: u64 = 0;
 
 /// Exports of `prometheus.remote_write`.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -64,14 +57,12 @@ pub struct RemoteWrite {
     /// Set only in a cluster.
     transfers: Option<Arc<Transfers<QueuedBatch>>>,
     /// Set only in a cluster.
-    ordering: Option<SampleOrdering>,
+    ordering: Option<QueueOrdering<QueuedBatch>>,
     /// Set only in a cluster.
     moved: Option<Arc<MovedSeries>>,
     /// Set only in a cluster.
     forwarding: Option<Forwarding>,
     push_group: PushGroup,
-    footprint: FootprintCell,
-    is_on_one_host: bool,
 }
 
 /// The configuration of an endpoint.
@@ -119,11 +110,17 @@ impl Writer for RemoteWrite {
         let metrics = Metrics::register(setup.registry()).map_err(BuildError::new)?;
         let series = Arc::new(ActiveSeries::register(setup.registry()).map_err(BuildError::new)?);
         let cluster = setup.services().get::<Cluster>();
-        let wait = setup.services().get::<BacklogWait>().map_or_else(BacklogWait::default, |wait| *wait);
         let targets = setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default();
-        let push_group = PushGroup::default();
+        let push_group = PushGroup::new(setup);
         let ordering = cluster.as_deref().map(|cluster| {
-            SampleOrdering::new(cluster.clone(), setup.id(), wait, targets, push_group.clone())
+            let remove_unshared = move |sources: &mut Vec<u64>| targets.remove_unshared(sources);
+            QueueOrdering::new(
+                cluster.clone(),
+                setup.id(),
+                BacklogWait::of(setup),
+                push_group.clone(),
+                remove_unshared,
+            )
         });
         let transfers = Transfers::new(setup);
 
@@ -148,18 +145,7 @@ impl Writer for RemoteWrite {
         });
         let input = RemoteWriteInput(forwarding.as_ref().map_or(local, Forwarding::input));
 
-        let writer = Self {
-            metrics,
-            series,
-            sent,
-            transfers,
-            ordering,
-            moved,
-            forwarding,
-            push_group,
-            footprint: setup.services().get::<FootprintCell>().as_deref().cloned().unwrap_or_default(),
-            is_on_one_host: cluster.is_some_and(|cluster| cluster.is_on_one_host()),
-        };
+        let writer = Self { metrics, series, sent, transfers, ordering, moved, forwarding, push_group };
         writer.update(arguments);
         Ok((writer, input))
     }
@@ -221,9 +207,18 @@ impl Writer for RemoteWrite {
             self.transfers.as_ref().zip(self.ordering.as_ref()).map(|(transfers, ordering)| {
                 register_transfer(transfers, ordering, endpoint_config, &delivery)
             });
-        let destination = Destination::new(name, endpoint_config);
-        let ordering =
-            self.ordering.as_ref().map(|ordering| ordering.register(name, destination, &delivery, dir));
+        let ordering = self.ordering.as_ref().map(|ordering| {
+            let route = delivery.route();
+            ordering.register(
+                delivery.queue(),
+                destination::identify(name, endpoint_config),
+                dir,
+                move || {
+                    let route = route.clone();
+                    async move { route.probe().await }
+                },
+            )
+        });
         if let Some((ordering, transfer)) = ordering.as_ref().zip(transfer.as_ref()) {
             ordering.report_waits_to(transfer.impairment());
         }
@@ -237,11 +232,8 @@ impl Writer for RemoteWrite {
         self.moved.iter().for_each(|moved| moved.set_labels(&arguments.external_labels));
 
         let needs_order = arguments.endpoint.iter().any(|endpoint| !endpoint.accepts_out_of_order);
-        let group = match &arguments.clustering {
-            Some(block) => block.enabled.then_some(EXPLICIT_GROUP),
-            None => self.footprint.get().group(self.is_on_one_host).map(|group| group.0),
-        };
-        *self.push_group.lock() = group.filter(|_| needs_order);
+        let is_enabled = arguments.clustering.as_ref().map(|block| block.enabled);
+        self.push_group.update(if needs_order { is_enabled } else { Some(false) });
     }
 
     async fn close(&self) {
@@ -268,7 +260,7 @@ fn modifies_labels(rule: &RuleBlock) -> bool {
 
 fn register_transfer(
     transfers: &Arc<Transfers<QueuedBatch>>,
-    ordering: &SampleOrdering,
+    ordering: &QueueOrdering<QueuedBatch>,
     config: &EndpointConfig,
     delivery: &Delivery,
 ) -> Transfer<QueuedBatch> {
@@ -279,7 +271,7 @@ fn register_transfer(
     let coverage =
         if config.endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
     let route = delivery.route();
-    let adapter = ordering.backlog_adapter(delivery);
+    let adapter = ordering.backlog_adapter(&queue.name, delivery.backlog_adapter());
     transfers.register_with(scope, &queue, adapter).with_probe(coverage, move |tenant| {
         let route = route.clone();
         async move { route.probe_tenant(&tenant).await }
@@ -291,7 +283,7 @@ pub struct RunningEndpoint {
     delivery: Delivery,
     /// Its registration for sending and receiving backlog transfers.
     transfer: Option<Transfer<QueuedBatch>>,
-    ordering: Option<OrderingRegistration>,
+    ordering: Option<OrderingRegistration<QueuedBatch>>,
 }
 
 impl RunningDelivery for RunningEndpoint {
@@ -301,11 +293,8 @@ impl RunningDelivery for RunningEndpoint {
 
     async fn shutdown(self, deadline: Duration) -> DrainResult {
         drop(self.transfer);
-        match &self.ordering {
-            // Only a replacement stops an endpoint without time to send. It inherits the held samples.
-            Some(ordering) if deadline.is_zero() => ordering.stop_for_replacement(self.delivery).await,
-            _ => self.delivery.shutdown(deadline).await,
-        }
+        let (queue, _metrics) = self.delivery.into_queue();
+        OrderingRegistration::shut_down(self.ordering, queue, deadline).await
     }
 
     fn dead_letters(&self) -> Arc<DeadLetters> {
@@ -317,24 +306,13 @@ impl RunningDelivery for RunningEndpoint {
     }
 
     async fn evacuate(self) -> DrainResult {
-        if let Some(ordering) = &self.ordering {
-            ordering.hold_after_transfer(&self.delivery.queue());
-        }
-
         let (queue, _metrics) = self.delivery.into_queue();
-        Transfer::evacuate(self.transfer, queue).await
+        OrderingRegistration::evacuate(self.ordering, self.transfer, queue).await
     }
 
     async fn exit(self) -> DrainResult {
         let (queue, _metrics) = self.delivery.into_queue();
-        let remaining = Transfer::exit(self.transfer, queue).await;
-
-        match self.ordering {
-            Some(ordering) if remaining.on_disk > 0 => ordering.announce_backlog().await,
-            Some(ordering) => ordering.record_emptied(),
-            None => {}
-        }
-        remaining
+        OrderingRegistration::exit(self.ordering, self.transfer, queue).await
     }
 }
 

@@ -161,6 +161,10 @@ impl<P: Payload> Endpoint<P> {
             payloads.iter().map(|payload| queue.enqueue(payload.clone(), now)).collect()
         });
 
+        if payloads.iter().any(|payload| P::is_pushed(payload.source())) {
+            self.hold_begun.notify_one();
+        }
+
         for (payload, result) in payloads.into_iter().zip(results) {
             match result {
                 Ok(()) => self.activity.lock().rows_in += payload.rows() as f64,

@@ -14,9 +14,8 @@ use crate::queue::{EARLIEST_TIME, HeldPushes, Release, TenantBound, keep_oldest}
 const MAX_WAIT_WITHOUT_BACKLOG: Duration = Duration::from_secs(10);
 /// How long [`Coordinator::record_reachable`] is valid.
 const REACHABLE_WINDOW: Duration = Duration::from_secs(10);
-/// How often in a row a pushed source may alternate with other nodes. Each turn takes a round and a request,
-/// so nodes that keep disagreeing about the source's owner would fall behind its senders without end. A move
-/// takes a few turns.
+/// How often in a row a pushed source may alternate with other nodes without catching up. Each turn takes a
+/// round and a request, so nodes that get the source's data more often would fall behind without end.
 pub(super) const MAX_TURNS: u32 = 200;
 
 /// The state of another node, as observed in one round.
@@ -150,9 +149,29 @@ struct Wait {
     waited_for: HashMap<u64, Duration>,
     /// How long this node has been out of memory while the nodes that it waits for did nothing.
     stalled_for: Duration,
-    /// For each pushed source that alternates with other nodes: its latest limit, and the turns so far.
-    turns: HashMap<u64, (Release, u32)>,
+    turns: HashMap<u64, Turns>,
     previous: Decision,
+}
+
+/// The progress of a pushed source that alternates with other nodes.
+#[derive(Clone, Copy, Debug)]
+struct Turns {
+    count: u32,
+    /// The limits of the first and of the latest round.
+    limits: [i64; 2],
+    /// The time between those rounds, without outages.
+    elapsed: Duration,
+}
+
+impl Turns {
+    const fn new(limit: i64) -> Self {
+        Self { count: 0, limits: [limit; 2], elapsed: Duration::ZERO }
+    }
+
+    fn is_catching_up(&self) -> bool {
+        let [first, latest] = self.limits;
+        i128::from(latest) - i128::from(first) > self.elapsed.as_millis() as i128
+    }
 }
 
 /// Keeps the timeouts of one endpoint between rounds.
@@ -231,7 +250,7 @@ impl Coordinator {
         decision.limits.sort_unstable();
         decision.has_changed = decision.limits != wait.previous.limits;
         wait.break_deadlock(&situation, self.timeout, &mut decision);
-        wait.limit_pushes(round, &mut decision);
+        wait.limit_pushes(&situation, &mut decision);
 
         self.wait = Some(Wait { previous: decision.clone(), ..wait });
         decision
@@ -340,7 +359,8 @@ impl Wait {
 
     /// Limits pushed sources to the payloads that had arrived when the round began, and ends their wait after
     /// [`MAX_TURNS`].
-    fn limit_pushes(&mut self, round: &Round, decision: &mut Decision) {
+    fn limit_pushes(&mut self, situation: &Situation<'_>, decision: &mut Decision) {
+        let Situation { round, elapsed, is_outage, .. } = *situation;
         let mut earlier_turns = std::mem::take(&mut self.turns);
 
         for &HeldPushes { source, oldest, newest } in &round.pushed {
@@ -348,20 +368,28 @@ impl Wait {
                 continue;
             };
             let limit = &mut decision.limits[index].1;
-            let whole_round = Release::UpTo(newest);
+            let time = match *limit {
+                Release::UpTo(time) if time < newest => time,
+                _ => {
+                    *limit = Release::UpTo(newest);
+                    continue;
+                }
+            };
 
-            let (previous, turns) = earlier_turns.remove(&source).unwrap_or((Release::Nothing, 0));
-            let is_turn = *limit != previous && oldest.is_some_and(|oldest| *limit >= Release::UpTo(oldest));
-            let turns = turns + u32::from(is_turn);
+            let earlier = earlier_turns.remove(&source);
+            let is_turn = earlier.is_none_or(|turns| turns.limits[1] != time)
+                && oldest.is_some_and(|oldest| oldest <= time);
+            let mut turns = earlier.unwrap_or(Turns::new(time));
+            turns.count += u32::from(is_turn);
+            turns.limits[1] = time;
+            turns.elapsed += if is_outage { Duration::ZERO } else { elapsed };
 
-            if *limit >= whole_round {
-                *limit = whole_round;
-            } else if turns > MAX_TURNS {
-                *limit = whole_round;
+            if turns.count <= MAX_TURNS {
+                self.turns.insert(source, turns);
+            } else if !turns.is_catching_up() {
+                *limit = Release::UpTo(newest);
                 decision.abandoned.extend(decision.awaited.iter().cloned());
                 decision.expired_sources += 1;
-            } else {
-                self.turns.insert(source, (*limit, turns));
             }
         }
     }

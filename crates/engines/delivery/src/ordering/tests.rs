@@ -251,6 +251,15 @@ fn pushed_source_has_a_new_timeout_for_each_incident() {
 }
 
 #[test]
+fn pushed_source_keeps_alternating_while_it_catches_up() {
+    let mut node = holding_pushes(0, i64::MAX);
+
+    for time in (1..=3 * i64::from(coordinator::MAX_TURNS)).map(|turn| turn * 15_000) {
+        assert_eq!(node.run(1, Idle, &[("a", reported(time, Delivering))]).limits, [(7, UpTo(time))]);
+    }
+}
+
+#[test]
 fn pushed_source_stops_alternating_with_a_peer_but_waits_for_any_backlog() {
     let rounds = i64::from(coordinator::MAX_TURNS) + 1;
 

@@ -125,14 +125,15 @@ impl<P: Payload> Transfers<P> {
         self.add(scope, queue, adapter, Sharing::All)
     }
 
-    /// Like [`Transfers::register`], for a queue that may hold credentials. It is never transferred in
+    /// Like [`Transfers::register_with`], for a queue that may hold credentials. It is never transferred in
     /// plain text.
     pub fn register_confidential(
         self: &Arc<Self>,
         scope: TransferScope<'_>,
         queue: &Arc<Endpoint<P>>,
+        adapter: Arc<dyn Adapter<P>>,
     ) -> Transfer<P> {
-        self.add(scope, queue, Arc::new(Unchanged), Sharing::Encrypted)
+        self.add(scope, queue, adapter, Sharing::Encrypted)
     }
 
     fn add(

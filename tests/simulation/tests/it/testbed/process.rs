@@ -8,10 +8,10 @@ use cluster::Cluster;
 use component::{Registration, Replicas, Services, Stability};
 use lifecycle::{Admission, Shutdown};
 use parking_lot::Mutex;
-use prometheus_components::remote_write::BacklogWait;
 use rig::chaos::StepError;
 use runtime::{Controller, Source};
 use scrape::TargetRegistry;
+use sink::BacklogWait;
 use tokio::runtime::Handle;
 
 use super::discovery::Discovery;

@@ -235,7 +235,7 @@ mod tests {
         }
 
         let telemetry = sender.target.telemetry(request());
-        let payload = QueuedTelemetry::new(telemetry, 1, Box::default(), AckMode::Stored);
+        let payload = QueuedTelemetry::new(telemetry, 1, 0, Box::default(), AckMode::Stored);
         let remaining_rows = || sender.remainder(&payload, &|_| false).map(|remainder| remainder.rows());
         assert_eq!(remaining_rows(), Some(1));
 

@@ -294,6 +294,7 @@ impl Writer for Syslog {
         });
 
         let delivery = RunningEndpoint {
+            ordering: None,
             transfer,
             delivery: opened.start(sender.clone(), &Handle::current()),
             redistribution: None,
@@ -302,6 +303,8 @@ impl Writer for Syslog {
             _metrics: sets,
         };
         let input = QueueInput {
+            push_group: None,
+            last_arrival: <_>::default(),
             queue,
             metrics,
             limit: QueueLimit::new(&target.queue),

@@ -21,7 +21,7 @@ impl PeerCall for ForwardCall {
 /// `group u64 │ expires_at i64 │ records`, in little-endian order.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Frame {
-    /// The sender's [`super::PushGroup`].
+    /// The sender's [`sink::PushGroup`].
     pub group: u64,
     /// In milliseconds since the epoch, by the recipient's clock.
     pub expires_at: i64,

@@ -27,6 +27,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use messages::{ForwardCall, Frame};
 use outbox::{Entry, Outbox, Shipment};
 use remote_write::Payload as _;
+use sink::PushGroup;
 
 /// An owner rejects a frame after this time, as when it resumes from a pause. By then, the samples may have
 /// gone to another node.
@@ -52,9 +53,6 @@ const BUDGET_DIVISOR: usize = 8;
 /// How long a stopping component waits for owners. It covers one that does not respond.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(4);
 const CLOSE_POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// Identifies the nodes that write pushed samples to the same destination, unless this node works alone.
-pub(super) type PushGroup = Arc<Mutex<Option<u64>>>;
 
 /// The metrics of forwarding.
 pub(super) struct ForwardingMetrics {
@@ -126,7 +124,7 @@ impl Forwarding {
         let receiver = Receiver::routing(local);
         let (weak, group) = (Arc::downgrade(&receiver), forwarder.group.clone());
         forwarder.cluster.calls().serve_on(&forwarder.call, &Handle::current(), move |frame| {
-            receive(weak.clone(), *group.lock(), frame)
+            receive(weak.clone(), group.get(), frame)
         });
 
         let dispatching = forwarder.clone().dispatch();
@@ -196,7 +194,7 @@ impl Forwarder {
 
     /// Returns the requests that can start, and keeps the batches that no other node owns any longer.
     fn take_shipments(&self) -> Vec<Shipment> {
-        let members = if self.group.lock().is_some() { self.cluster.peers() } else { Arc::default() };
+        let members = if self.group.get().is_some() { self.cluster.peers() } else { Arc::default() };
 
         // The lock keeps new batches from overtaking those that stay here.
         let mut outbox = self.outbox.lock();
@@ -232,7 +230,7 @@ impl Forwarder {
 
     /// Returns `None` if the node has not responded, or does not share the samples of this one.
     async fn send_frame(&self, Shipment { node, entries, stream }: &mut Shipment) -> Option<Reply> {
-        let group = (*self.group.lock())?;
+        let group = self.group.get()?;
         let members = self.cluster.peers();
         let clock_ahead = members.iter().find(|peer| peer.name == *node)?.clock_ahead_ms.unwrap_or(0);
 
@@ -273,7 +271,7 @@ impl Forwarder {
 
 impl Consume<Samples> for Forwarder {
     fn consume(&self, mut batch: Batch) {
-        if batch.slot.is_some() || batch.is_empty() || self.group.lock().is_none() {
+        if batch.slot.is_some() || batch.is_empty() || self.group.get().is_none() {
             return self.local.input.consume(batch);
         }
 

@@ -5,16 +5,16 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use bytes::Bytes;
 use cluster::ownership::{KeySpec, StartReason};
 use cluster::{ClaimEvent, Clock, Config, PeerCall, memory::Network};
+use delivery::Activity;
 use model::flow::Downstream as _;
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
-use remote_write::{Activity, Metrics, Post, PostError};
-use syntax::Scope;
+use remote_write::{BufferConfig, Delivery, DiskConfig, Metrics, Post, PostError, QueueConfig, QueuedBatch};
 use tempfile::TempDir;
 use wall_clock::VirtualOrigin;
 
 use super::*;
-use crate::remote_write::{Arguments, config};
+use crate::TransferScope;
 
 const TARGET: u64 = 7;
 const FOREVER: Duration = Duration::from_secs(3600);
@@ -49,9 +49,9 @@ impl Post for MockLink {
 
 struct Node {
     cluster: Cluster,
-    ordering: SampleOrdering,
+    ordering: QueueOrdering<QueuedBatch>,
     delivery: Delivery,
-    registration: OrderingRegistration,
+    registration: OrderingRegistration<QueuedBatch>,
     link: MockLink,
 }
 
@@ -66,6 +66,8 @@ struct TestCluster {
     is_discovering: bool,
     /// Their `batch_send_deadline`.
     deadline: Duration,
+    /// The target that they scrape without clustering.
+    unshared: Option<u64>,
 }
 
 impl TestCluster {
@@ -80,6 +82,7 @@ impl TestCluster {
             endpoint: "e",
             is_discovering: false,
             deadline: Duration::from_millis(10),
+            unshared: None,
         }
     }
 
@@ -100,9 +103,11 @@ impl TestCluster {
     async fn start(&self, number: u8, peers: &[u8], is_up: bool) -> Node {
         let cluster = self.start_cluster(number, peers);
         let link = MockLink { is_up: Arc::new(AtomicBool::new(is_up)), received: self.received.clone() };
-        let targets = TargetRegistry::default();
+        let unshared = self.unshared;
+        let remove_unshared =
+            move |sources: &mut Vec<u64>| sources.retain(|source| Some(*source) != unshared);
         let ordering =
-            SampleOrdering::new(cluster.clone(), "x", BacklogWait(self.wait), targets, PushGroup::default());
+            QueueOrdering::new(cluster.clone(), "x", BacklogWait(self.wait), <_>::default(), remove_unshared);
         let (delivery, registration) = self.endpoint(number, &ordering, &link);
         cluster.set_discovering(self.is_discovering);
         cluster.participate();
@@ -113,29 +118,47 @@ impl TestCluster {
     fn endpoint(
         &self,
         number: u8,
-        ordering: &SampleOrdering,
+        ordering: &QueueOrdering<QueuedBatch>,
         link: &MockLink,
-    ) -> (Delivery, OrderingRegistration) {
-        let source = "endpoint {\nurl = \"http://localhost/write\"\nqueue_config {\n\
-                      max_backoff = \"50ms\"\n}\n}";
-        let arguments: Arguments = syntax::decode_str(source, &Scope::new()).unwrap();
+    ) -> (Delivery, OrderingRegistration<QueuedBatch>) {
         let directory = self.directory(number);
-        let mut config = config(self.endpoint, &arguments.endpoint[0], &<_>::default(), &directory).unwrap();
-        config.is_clustered = true;
-        config.queue.batch_send_deadline = self.deadline;
+        let disk = DiskConfig { directory: directory.clone(), max_bytes: None, fsync: <_>::default() };
+        let config = remote_write::Config {
+            name: self.endpoint.into(),
+            url: "http://localhost/write".into(),
+            user_agent: "test".into(),
+            external_labels: <_>::default(),
+            relabel: None,
+            labeling: transfer::SettingsHash(0),
+            tenant: None,
+            content: remote_write::Content { exemplars: true, native_histograms: true },
+            encoding: <_>::default(),
+            metadata: None,
+            remote_timeout: Duration::from_secs(30),
+            queue: QueueConfig {
+                max_backoff: Duration::from_millis(50),
+                batch_send_deadline: self.deadline,
+                ..<_>::default()
+            },
+            retention: None,
+            buffer: BufferConfig { disk: Some(disk), ..<_>::default() },
+            is_clustered: true,
+        };
         let metrics = Metrics::register(&prometheus::Registry::new()).unwrap();
         let delivery = Delivery::start(config, link.clone(), &metrics, &Handle::current()).unwrap();
-        let endpoints = <super::super::RemoteWrite as sink::Writer>::endpoints(&arguments);
-        let destination = Destination::new(self.endpoint, &endpoints[0]);
-        let registration = ordering.register(self.endpoint, destination, &delivery, &directory);
+        let key = EndpointKey::new(TransferScope::new(self.endpoint, None));
+        let (destination, route) = (Destination { key, hash: key.identity }, delivery.route());
+        let registration = ordering.register(delivery.queue(), destination, &directory, move || {
+            let route = route.clone();
+            async move { route.probe().await }
+        });
         (delivery, registration)
     }
 
     /// Replaces the endpoint of a node, as a reload does.
     async fn reload(&self, number: u8, node: Node) -> Node {
         let Node { cluster, ordering, delivery, registration, link } = node;
-        registration.stop_for_replacement(delivery).await;
-        drop(registration);
+        OrderingRegistration::shut_down(Some(registration), delivery.into_queue().0, Duration::ZERO).await;
         let (delivery, registration) = self.endpoint(number, &ordering, &link);
         Node { cluster, ordering, delivery, registration, link }
     }
@@ -292,6 +315,19 @@ async fn lost_node_without_a_backlog_is_not_awaited() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unreachable_host_without_a_backlog_is_not_awaited() {
+    let nodes = TestCluster::new(FOREVER);
+    let _a = nodes.start(1, &[], true).await;
+    let b = nodes.start(2, &[1], true).await;
+    b.wait_until_peer_is_behind("n1", false).await;
+
+    nodes.network.stall("10.0.0.1:1".parse().unwrap());
+    wait_until(|| !b.cluster.lost_nodes().is_empty()).await;
+    b.scrape(&[2]);
+    nodes.assert_received(&[2]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn node_that_crashes_right_after_a_transfer_is_awaited() {
     let nodes = TestCluster::new(FOREVER);
     let sender = nodes.start(1, &[], true).await;
@@ -299,7 +335,7 @@ async fn node_that_crashes_right_after_a_transfer_is_awaited() {
     sender.wait_until_peer_is_behind("n2", false).await;
 
     // These are the steps of the receiving side of a transfer.
-    let adapter = recipient.ordering.backlog_adapter(&recipient.delivery);
+    let adapter = recipient.ordering.backlog_adapter("e", recipient.delivery.backlog_adapter());
     let queue = recipient.delivery.queue();
     recipient.cluster.calls().serve(&MockTransfer, move |()| {
         let mut batches = vec![QueuedBatch::from(testkit::samples(TARGET, 1, &[1.0]))];
@@ -615,32 +651,12 @@ async fn handover_before_a_partition_has_healed_ends_no_wait() {
     assert!(cleared.is_empty(), "{cleared:?}");
 }
 
-/// A component without clustering that scrapes [`TARGET`].
-struct UnsharedTarget;
-
-impl scrape::TargetSource for UnsharedTarget {
-    fn targets(&self) -> scrape::PoolTargets {
-        scrape::PoolTargets::default()
-    }
-
-    fn counts(&self) -> (usize, usize) {
-        (1, 1)
-    }
-
-    fn keys(&self) -> scrape::TargetKeys {
-        scrape::TargetKeys {
-            is_shared: false,
-            keys: [(TARGET, 1_000)].into_iter().collect(),
-            ..Default::default()
-        }
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn unclustered_target_waits_only_for_a_peer_that_has_adopted_samples() {
-    let nodes = TestCluster::new(FOREVER);
+    let mut nodes = TestCluster::new(FOREVER);
+    nodes.unshared = Some(TARGET);
     let peer = nodes.start(1, &[], true).await;
-    let _registration = peer.ordering.targets.register("local", Arc::new(UnsharedTarget));
+    nodes.unshared = None;
     let restarted = nodes.start(2, &[1], true).await;
     wait_until(|| peer.ordering.flags.origin(QueueId::new("x", "e")) == Origin::ThisNode).await;
 
@@ -650,7 +666,7 @@ async fn unclustered_target_waits_only_for_a_peer_that_has_adopted_samples() {
     restarted.scrape(&[100]);
     nodes.assert_received(&[100]).await;
 
-    let adapter = peer.ordering.backlog_adapter(&peer.delivery);
+    let adapter = peer.ordering.backlog_adapter("e", peer.delivery.backlog_adapter());
     let mut batches = vec![QueuedBatch::from(testkit::samples(TARGET, 101, &[1.0]))];
     adapter.admit(&mut batches).unwrap();
     peer.delivery.queue().adopt(batches).unwrap();

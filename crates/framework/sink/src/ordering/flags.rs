@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Cluster, QueueId};
+use delivery::MalformedRecord;
 use parking_lot::Mutex;
-use remote_write::{Adapter, MalformedRecord, QueuedBatch, SettingsHash};
 use tokio::time::Instant;
+use transfer::{Adapter, SettingsHash};
 
 /// A flag stays up for this long after it was last raised, because each change is sent to all peers. That
 /// also covers the replacement of an endpoint.
@@ -70,22 +71,22 @@ impl Drop for BacklogFlags {
 
 /// Raises the flag of a queue before it adopts samples. The other node deletes its copy when it gets the
 /// reply, so the peers must know by then that this node has old samples.
-pub(super) struct FlaggingAdapter {
-    pub inner: Arc<dyn Adapter<QueuedBatch>>,
+pub(super) struct FlaggingAdapter<P> {
+    pub inner: Arc<dyn Adapter<P>>,
     pub flags: Arc<BacklogFlags>,
     pub queue: QueueId,
 }
 
-impl Adapter<QueuedBatch> for FlaggingAdapter {
+impl<P> Adapter<P> for FlaggingAdapter<P> {
     fn settings(&self) -> Option<SettingsHash> {
         self.inner.settings()
     }
 
-    fn prepare(&self, batches: &mut [QueuedBatch], recipient: Option<SettingsHash>) {
+    fn prepare(&self, batches: &mut [P], recipient: Option<SettingsHash>) {
         self.inner.prepare(batches, recipient);
     }
 
-    fn admit(&self, batches: &mut [QueuedBatch]) -> Result<(), MalformedRecord> {
+    fn admit(&self, batches: &mut [P]) -> Result<(), MalformedRecord> {
         self.inner.admit(batches)?;
         self.flags.raise(self.queue, Origin::AnyNode);
         Ok(())

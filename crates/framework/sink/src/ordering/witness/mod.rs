@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime};
 
 use cluster::{Backlogs, LostNode, Peer, State};
-use remote_write::MAX_ROUND_SOURCES;
+use delivery::MAX_ROUND_SOURCES;
 use tokio::time::Instant;
 
 use super::messages::AbsentBacklog;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Peer;
+use delivery::Payload;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -14,7 +15,7 @@ use super::{PeerClient, is_within_limit};
 
 const FETCH_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(super) async fn fetch_backlogs(peers: PeerClient, witness: Arc<Mutex<Witness>>) {
+pub(super) async fn fetch_backlogs<P: Payload>(peers: PeerClient<P>, witness: Arc<Mutex<Witness>>) {
     loop {
         peers.cluster.wait_for_peer().await;
 
@@ -29,7 +30,7 @@ pub(super) async fn fetch_backlogs(peers: PeerClient, witness: Arc<Mutex<Witness
     }
 }
 
-async fn fetch_backlog(peers: &PeerClient, peer: &Peer, witness: &Mutex<Witness>) {
+async fn fetch_backlog<P: Payload>(peers: &PeerClient<P>, peer: &Peer, witness: &Mutex<Witness>) {
     let requested_at = Instant::now();
 
     let request = Request::Oldest {

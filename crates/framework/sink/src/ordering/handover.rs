@@ -12,6 +12,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::Peer;
 use cluster::ownership::{Owner, StartReason};
+use delivery::Payload;
 use futures_util::future::join_all;
 
 use super::PeerClient;
@@ -24,8 +25,8 @@ const MERGE_PERIOD: Duration = Duration::from_secs(30);
 const JOIN_PERIOD: Duration = Duration::from_secs(5);
 
 /// Returns those of `sources` that one of `candidates` has handed over, and does not wait for.
-pub(super) async fn cleared_sources(
-    peers: &PeerClient,
+pub(super) async fn cleared_sources<P: Payload>(
+    peers: &PeerClient<P>,
     candidates: &[&Peer],
     sources: &[u64],
 ) -> BTreeSet<u64> {
@@ -73,7 +74,7 @@ fn previous_owner<'a>(target: &Owner, candidates: &[&'a Peer], since: SystemTime
 }
 
 /// Returns those of `sources` that wait for other nodes on `node`, or all of them if it does not report that.
-async fn waiting_on(peers: &PeerClient, node: &str, sources: &[u64]) -> Vec<u64> {
+async fn waiting_on<P: Payload>(peers: &PeerClient<P>, node: &str, sources: &[u64]) -> Vec<u64> {
     let request = Request::Waiting { address: peers.address(), sources: sources.to_vec() };
 
     match peers.while_member(node, peers.request(node, &request)).await {

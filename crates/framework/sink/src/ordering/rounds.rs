@@ -7,10 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Peer, PeerError, REQUEST_TIMEOUT, State};
-use futures_util::future::join_all;
+use delivery::{Activity, Coordinator, Decision, Endpoint, Payload, PeerState, Response, Round};
+use futures_util::future::{BoxFuture, join_all};
 use pacing::{Backoff, Jitter};
 use parking_lot::Mutex;
-use remote_write::{Activity, Coordinator, Decision, Delivery, EndpointQueue, PeerState, Round, Route};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
@@ -46,6 +46,9 @@ fn interval_for(round: &Round) -> Duration {
     MAX_SIZE_INTERVAL.min(INTERVAL_PER_SOURCE * round.sources.len() as u32)
 }
 
+/// Sends a request without data.
+type Probe = Box<dyn Fn() -> BoxFuture<'static, Response> + Send + Sync>;
+
 /// What the peers have reported in one round.
 struct Reports {
     /// The state of every node that may have samples for the endpoint.
@@ -55,44 +58,48 @@ struct Reports {
 }
 
 /// Queries the peers in rounds on behalf of one endpoint.
-pub(super) struct OrderingTask {
-    peers: PeerClient,
-    route: Route,
+pub(super) struct OrderingTask<P: Payload> {
+    peers: PeerClient<P>,
+    probe: Probe,
     next_probe: Instant,
     /// When a member, which may be this node, was first seen as a participant.
     found_cluster_at: Option<Instant>,
-    queue: Arc<EndpointQueue>,
-    reporter: Arc<BacklogReporter>,
+    queue: Arc<Endpoint<P>>,
+    reporter: Arc<BacklogReporter<P>>,
     directory: PathBuf,
     wait: Duration,
     coordinator: Coordinator,
     /// The peers whose last response had another push group. They have none of this node's pushed series.
     other_groups: Mutex<BTreeSet<String>>,
+    /// For each node that was lost lately, whether its process still existed then.
+    is_paused: BTreeMap<String, bool>,
     /// The nodes in the file of peers, and whether each is absent, once this process has written the file.
     saved_peers: Option<Vec<(String, bool)>>,
     /// When the current wait began, and whether it has been logged.
     waiting: Option<(Instant, bool)>,
 }
 
-impl OrderingTask {
+impl<P: Payload> OrderingTask<P> {
     pub(super) fn new(
-        peers: PeerClient,
-        delivery: &Delivery,
-        reporter: Arc<BacklogReporter>,
+        peers: PeerClient<P>,
+        queue: Arc<Endpoint<P>>,
+        probe: Probe,
+        reporter: Arc<BacklogReporter<P>>,
         directory: &Path,
         wait: Duration,
     ) -> Self {
         Self {
             peers,
-            route: delivery.route(),
+            probe,
             next_probe: Instant::now(),
             found_cluster_at: None,
-            queue: delivery.queue(),
+            queue,
             reporter,
             directory: directory.to_owned(),
             wait,
             coordinator: Coordinator::new(wait),
             other_groups: Mutex::default(),
+            is_paused: BTreeMap::new(),
             saved_peers: None,
             waiting: None,
         }
@@ -113,6 +120,7 @@ impl OrderingTask {
                 self.coordinator.suspend();
                 Decision::default()
             } else {
+                self.find_paused_nodes().await;
                 let mut reports = tokio::select! {
                     reports = self.query_peers(&round, &members, &absent, REQUEST_TIMEOUT) => reports,
                     never = self.run_partial_rounds(&round) => match never {},
@@ -149,6 +157,18 @@ impl OrderingTask {
         }
     }
 
+    /// Checks once for each node that was lost lately whether it is only paused.
+    async fn find_paused_nodes(&mut self) {
+        let cluster = &self.peers.cluster;
+        let mut lost = cluster.lost_nodes();
+        lost.retain(|node| node.ago < self.wait);
+        self.is_paused.retain(|name, _| lost.iter().any(|node| node.name == *name));
+
+        lost.retain(|node| !self.is_paused.contains_key(&node.name));
+        let results = join_all(lost.iter().map(|node| cluster.is_paused(node))).await;
+        self.is_paused.extend(lost.into_iter().map(|node| node.name).zip(results));
+    }
+
     /// Returns whether a node that is behind or absent is awaited. The held samples are then a backlog too,
     /// which the peers must know before this node can be lost. An outage shows only seconds later.
     fn awaits_backlog(&self, decision: &Decision, members: &[Peer]) -> bool {
@@ -165,7 +185,7 @@ impl OrderingTask {
             return;
         }
 
-        let probes = join_all((0..CONSISTENT_PROBES).map(|_| self.route.probe())).await;
+        let probes = join_all((0..CONSISTENT_PROBES).map(|_| (self.probe)())).await;
         if probes.into_iter().all(|response| (200..300).contains(&response.status)) {
             self.coordinator.record_reachable(Instant::now());
         }
@@ -231,7 +251,7 @@ impl OrderingTask {
             known_absent: Some(self.reporter.witness.lock().listed_nodes()),
             requester: Some(Requester {
                 destination: self.reporter.destination.hash,
-                push_group: *self.peers.endpoints.push_group.lock(),
+                push_group: self.peers.endpoints.push_group.get(),
             }),
         };
         let others = || members.iter().filter(|member| !member.is_self);
@@ -305,13 +325,13 @@ impl OrderingTask {
                 states.entry(name).or_insert(PeerState::Missing(ago, sources));
             }
         }
-        self.await_lost_pushes(round, &mut states);
+        self.await_lost_nodes(round, &mut states);
         states.retain(|name, _| !self.is_unconcerned(name, round));
         Reports { states, is_own_destination_failing }
     }
 
     fn record_push_group(&self, peer: &str, group: Option<u64>) {
-        let is_own = group == *self.peers.endpoints.push_group.lock();
+        let is_own = group == self.peers.endpoints.push_group.get();
         let mut others = self.other_groups.lock();
 
         if is_own {
@@ -329,14 +349,23 @@ impl OrderingTask {
         round.pushed.len() == round.sources.len() && self.other_groups.lock().contains(peer)
     }
 
-    /// Makes pushed sources wait for a lost node even if it was not behind. If it was only paused or restarts,
-    /// it sends what it has acknowledged in its last seconds, and until it has rejoined.
-    fn await_lost_pushes(&self, round: &Round, states: &mut BTreeMap<String, PeerState>) {
-        if round.pushed.is_empty() {
-            return;
-        }
-
+    /// Adds the waits for lost nodes that were not behind. A paused one sends the samples of its last seconds
+    /// when it resumes. Pushed samples were acknowledged, so they also wait for a node that may restart.
+    fn await_lost_nodes(&self, round: &Round, states: &mut BTreeMap<String, PeerState>) {
         for node in self.peers.cluster.lost_nodes().into_iter().filter(|node| node.ago < self.wait) {
+            // A node that was lost during this round has not been checked yet.
+            if self.is_paused.get(&node.name).copied().unwrap_or(node.may_be_paused()) {
+                let paused = PeerState::Missing(node.ago, None);
+                // A list of its backlog lacks the sources of its last seconds.
+                if let known @ PeerState::Missing(..) =
+                    states.entry(node.name.clone()).or_insert(paused.clone())
+                {
+                    *known = paused;
+                }
+            }
+            if round.pushed.is_empty() {
+                continue;
+            }
             // The wait for a silent node counts from its loss, so that it covers a pause of the same length.
             let missing_for = if node.may_be_paused() { node.ago } else { node.silent_for };
             let missing = PeerState::Missing(missing_for, Some(Vec::new()));

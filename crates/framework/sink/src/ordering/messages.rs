@@ -5,10 +5,10 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use cluster::{Body, Json, Malformed, PeerCall};
-use remote_write::{Activity, BacklogReport, TenantBound, TenantHash};
+use delivery::{Activity, BacklogReport, TenantBound, TenantHash};
 use serde::{Deserialize, Serialize};
 
-/// Exchanges the backlogs of a component's endpoints.
+/// Exchanges the backlogs of a component's endpoints. The OTLP exporters use the same kind.
 #[derive(Clone)]
 pub(super) struct OrderingCall {
     pub component: String,
@@ -93,7 +93,7 @@ impl Body for Reply {
 pub(super) struct Address {
     /// Its name on the requesting node. The keys decide, but release 1.3.0 requires the field.
     pub endpoint: String,
-    /// Its [`sink::EndpointKey`], and then those of all endpoints of the component on that node.
+    /// Its [`crate::EndpointKey`], and then those of all endpoints of the component on that node.
     pub keys: Vec<[u64; 3]>,
 }
 
@@ -102,7 +102,7 @@ pub(super) struct Address {
 pub(super) struct Requester {
     /// See [`Response::destination`].
     pub destination: u64,
-    /// See [`PushGroup`](crate::remote_write::forwarding::PushGroup).
+    /// See [`PushGroup`](super::PushGroup).
     pub push_group: Option<u64>,
 }
 

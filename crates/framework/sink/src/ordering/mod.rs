@@ -1,4 +1,4 @@
-//! Keeps each target's samples in order across the cluster. `delivery` owns the rule; this module carries its
+//! Keeps the samples of each source in order across the cluster. `delivery` owns the rule; this module carries its
 //! reports between the corresponding endpoints of a component on each node.
 
 mod absent;
@@ -6,6 +6,8 @@ mod fetch;
 mod flags;
 mod handover;
 mod messages;
+mod push_group;
+mod registration;
 mod rounds;
 #[cfg(test)]
 mod tests;
@@ -17,32 +19,29 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
 use cluster::{Backlogs, Cluster, Peer, PeerError, QueueId, Rejection, State};
+use delivery::{BacklogReport, Endpoint, MAX_ROUND_SOURCES, Payload, Response as ProbeResponse};
+use futures_util::FutureExt as _;
 use model::flow::QueueControl as _;
 use parking_lot::Mutex;
-use remote_write::{
-    Adapter, BacklogReport, Delivery, DrainResult, EndpointQueue, MAX_ROUND_SOURCES, Payload as _,
-    QueuedBatch,
-};
-use scrape::TargetRegistry;
-use sink::{EndpointKey, Impairment};
 use tokio::runtime::Handle;
-use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::Instrument as _;
 
-use super::destination::Destination;
-use super::forwarding::PushGroup;
+use transfer::Adapter;
+
+use crate::{EndpointKey, Impairment};
 use absent::AbsentNodes;
+use component::Setup;
 use flags::{BacklogFlags, FlaggingAdapter, Origin};
 use messages::{Address, OrderingCall, Reply, Request, Requester, Response};
+pub use push_group::PushGroup;
+pub use registration::OrderingRegistration;
 use rounds::OrderingTask;
 use witness::Witness;
 
 /// A stopped endpoint reports its backlog for this long: until its replacement has started, or its node has
 /// transferred the backlog and left.
 const STOPPED_REPORT_RETENTION: Duration = Duration::from_secs(30);
-/// How long a leaving node waits for its peers to acknowledge that it keeps a backlog.
-const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often an endpoint checks whether it is behind.
 const BACKLOG_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The additional time between checks while the node has no peer.
@@ -52,25 +51,45 @@ const LONE_BACKLOG_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BacklogWait(pub Duration);
 
+impl BacklogWait {
+    /// Returns the setting of the process.
+    #[must_use]
+    pub fn of(setup: &Setup) -> Self {
+        setup.services().get::<Self>().map_or_else(Self::default, |wait| *wait)
+    }
+}
+
 impl Default for BacklogWait {
     fn default() -> Self {
         Self(Duration::from_secs(30))
     }
 }
 
+/// The identity of an endpoint in messages to other nodes.
+#[derive(Clone, Copy)]
+pub struct Destination {
+    /// Finds the endpoint that continues this one's series, even after a rollout has changed it.
+    pub key: EndpointKey,
+    /// Is the same only for the same name, URL, user and tenant.
+    pub hash: u64,
+}
+
+/// Removes the sources that only this node has from a list.
+type RemoveUnshared = Arc<dyn Fn(&mut Vec<u64>) + Send + Sync>;
+
 /// The ordering of one component's endpoints.
-pub(super) struct SampleOrdering {
+pub struct QueueOrdering<P: Payload> {
     cluster: Cluster,
     component: String,
     wait: Duration,
-    endpoints: Arc<Endpoints>,
+    endpoints: Arc<Endpoints<P>>,
     flags: Arc<BacklogFlags>,
-    targets: TargetRegistry,
+    remove_unshared: RemoveUnshared,
 }
 
 /// Sends the requests of one endpoint to the same component on the other nodes.
 #[derive(Clone)]
-struct PeerClient {
+struct PeerClient<P: Payload> {
     cluster: Cluster,
     call: OrderingCall,
     endpoint: String,
@@ -78,10 +97,10 @@ struct PeerClient {
     queue_id: QueueId,
     /// When the endpoint started, which it also does after a transfer of its backlog.
     started: SystemTime,
-    endpoints: Arc<Endpoints>,
+    endpoints: Arc<Endpoints<P>>,
 }
 
-impl PeerClient {
+impl<P: Payload> PeerClient<P> {
     fn address(&self) -> Address {
         // The endpoints of a leaving node stop at different times, which must not change how they correspond.
         let is_leaving = self.own_state() == State::Terminating;
@@ -105,7 +124,7 @@ impl PeerClient {
         &self,
         node: &str,
         request: &Request,
-    ) -> impl Future<Output = Result<Reply, PeerError>> + use<> {
+    ) -> impl Future<Output = Result<Reply, PeerError>> + use<P> {
         self.cluster.calls().ask(&self.call, node, request)
     }
 
@@ -134,15 +153,15 @@ impl PeerClient {
 }
 
 /// The endpoints of a component. The request handler owns them, so they outlive it as the process exits.
-struct Endpoints {
-    by_name: Mutex<HashMap<String, Arc<BacklogReporter>>>,
+struct Endpoints<P: Payload> {
+    by_name: Mutex<HashMap<String, Arc<BacklogReporter<P>>>>,
     push_group: PushGroup,
 }
 
 /// The backlog state that one endpoint reports to peers.
-struct BacklogReporter {
+struct BacklogReporter<P: Payload> {
     destination: Destination,
-    backlog: Mutex<BacklogSource>,
+    backlog: Mutex<BacklogSource<P>>,
     absent: Mutex<AbsentNodes>,
     witness: Arc<Mutex<Witness>>,
     /// The sources that were held when the endpoint stopped for its replacement.
@@ -152,23 +171,24 @@ struct BacklogReporter {
     /// Is notified of the peers that wait, so that a node with a bad connection transfers its backlog.
     impairment: OnceLock<Weak<Impairment>>,
     flags: Weak<BacklogFlags>,
-    targets: TargetRegistry,
+    remove_unshared: RemoveUnshared,
 }
 
 #[derive(Clone)]
-enum BacklogSource {
-    Live(Arc<EndpointQueue>, PeerClient),
+enum BacklogSource<P: Payload> {
+    Live(Arc<Endpoint<P>>, PeerClient<P>),
     Stopped { report: Arc<BacklogReport>, at: Instant },
 }
 
-impl SampleOrdering {
-    /// Starts responding to peers for the component `id`.
-    pub(super) fn new(
+impl<P: Payload> QueueOrdering<P> {
+    /// Starts responding to peers for the component `id`. `remove_unshared` removes the sources from a list
+    /// whose namesakes on other nodes have other series.
+    pub fn new(
         cluster: Cluster,
         id: &str,
         wait: BacklogWait,
-        targets: TargetRegistry,
         push_group: PushGroup,
+        remove_unshared: impl Fn(&mut Vec<u64>) + Send + Sync + 'static,
     ) -> Self {
         let endpoints = Arc::new(Endpoints { by_name: Mutex::default(), push_group });
         let handler_endpoints = endpoints.clone();
@@ -185,24 +205,26 @@ impl SampleOrdering {
             endpoints.clone(),
             Arc::downgrade(&flags),
         )));
-        Self { cluster, component: id.to_owned(), wait: wait.0, endpoints, flags, targets }
+        let remove_unshared = Arc::new(remove_unshared);
+        Self { cluster, component: id.to_owned(), wait: wait.0, endpoints, flags, remove_unshared }
     }
 
-    /// Returns the adapter with which an endpoint exchanges backlogs with other nodes.
-    pub(super) fn backlog_adapter(&self, delivery: &Delivery) -> Arc<dyn Adapter<QueuedBatch>> {
-        let queue = QueueId::new(&self.component, &delivery.queue().name);
-        Arc::new(FlaggingAdapter { inner: delivery.backlog_adapter(), flags: self.flags.clone(), queue })
+    /// Wraps the adapter with which the endpoint `name` exchanges backlogs with other nodes.
+    pub fn backlog_adapter(&self, name: &str, inner: Arc<dyn Adapter<P>>) -> Arc<dyn Adapter<P>> {
+        let queue = QueueId::new(&self.component, name);
+        Arc::new(FlaggingAdapter { inner, flags: self.flags.clone(), queue })
     }
 
-    /// Orders the samples of the endpoint `name` until the registration is dropped.
-    pub(super) fn register(
+    /// Orders the samples of a coordinated `queue` until the registration is dropped. `probe` sends a request
+    /// without data.
+    pub fn register<F: Future<Output = ProbeResponse> + Send + 'static>(
         &self,
-        name: &str,
+        queue: Arc<Endpoint<P>>,
         destination: Destination,
-        delivery: &Delivery,
         directory: &Path,
-    ) -> OrderingRegistration {
-        let queue = delivery.queue();
+        probe: impl Fn() -> F + Send + Sync + 'static,
+    ) -> OrderingRegistration<P> {
+        let name = &*queue.name;
         let mut endpoints = self.endpoints.by_name.lock();
         endpoints.retain(|_, reporter| reporter.is_reporting());
 
@@ -236,14 +258,15 @@ impl SampleOrdering {
             emptied_at: OnceLock::new(),
             impairment: OnceLock::new(),
             flags: Arc::downgrade(&self.flags),
-            targets: self.targets.clone(),
+            remove_unshared: self.remove_unshared.clone(),
         });
         endpoints.insert(name.to_owned(), reporter.clone());
 
         // The previous process may have adopted what is on disk.
         reporter.flag_backlog(&self.flags, Origin::AnyNode);
 
-        let rounds = OrderingTask::new(peers.clone(), delivery, reporter.clone(), directory, self.wait);
+        let probe = Box::new(move || probe().boxed());
+        let rounds = OrderingTask::new(peers.clone(), queue, probe, reporter.clone(), directory, self.wait);
         let fetching = fetch::fetch_backlogs(peers.clone(), reporter.witness.clone());
         let task = async move { tokio::join!(rounds.run(), fetching) };
         let task = attribution::spawn(task.in_current_span()).abort_handle();
@@ -252,7 +275,11 @@ impl SampleOrdering {
 }
 
 /// Keeps the flags up to date until the component stops.
-async fn publish_backlogs(cluster: Cluster, endpoints: Arc<Endpoints>, flags: Weak<BacklogFlags>) {
+async fn publish_backlogs<P: Payload>(
+    cluster: Cluster,
+    endpoints: Arc<Endpoints<P>>,
+    flags: Weak<BacklogFlags>,
+) {
     while let Some(flags) = flags.upgrade() {
         for (_, reporter) in endpoints.select(BacklogReporter::is_running) {
             reporter.flag_backlog(&flags, Origin::ThisNode);
@@ -272,8 +299,8 @@ fn is_within_limit(sources: &impl AsRef<[u64]>) -> bool {
     sources.as_ref().len() <= MAX_ROUND_SOURCES
 }
 
-impl Endpoints {
-    fn select(&self, filter: fn(&BacklogReporter) -> bool) -> Vec<(String, Arc<BacklogReporter>)> {
+impl<P: Payload> Endpoints<P> {
+    fn select(&self, filter: fn(&BacklogReporter<P>) -> bool) -> Vec<(String, Arc<BacklogReporter<P>>)> {
         let endpoints = self.by_name.lock();
         let selected = endpoints.iter().filter(|(_, reporter)| filter(reporter));
         selected.map(|(name, reporter)| (name.clone(), reporter.clone())).collect()
@@ -281,7 +308,7 @@ impl Endpoints {
 
     /// Returns the endpoint that corresponds to one on another node. A running one takes precedence over the
     /// stopped one that it has replaced.
-    fn find(&self, address: &Address) -> Result<Arc<BacklogReporter>, Rejection> {
+    fn find(&self, address: &Address) -> Result<Arc<BacklogReporter<P>>, Rejection> {
         let running = self.find_among(address, BacklogReporter::is_running);
         let reporter = running.or_else(|| self.find_among(address, BacklogReporter::is_reporting));
         reporter.ok_or_else(|| "the node has no such endpoint".into())
@@ -290,8 +317,8 @@ impl Endpoints {
     fn find_among(
         &self,
         address: &Address,
-        filter: fn(&BacklogReporter) -> bool,
-    ) -> Option<Arc<BacklogReporter>> {
+        filter: fn(&BacklogReporter<P>) -> bool,
+    ) -> Option<Arc<BacklogReporter<P>>> {
         let candidates = self.select(filter).into_iter();
         let peer_keys: Vec<EndpointKey> =
             address.keys.iter().copied().map(EndpointKey::from_hashes).collect();
@@ -314,12 +341,12 @@ impl Endpoints {
                 let reporter = self.find(&address)?;
 
                 // All groups use the same sources for their pushed samples.
-                if requester.is_some_and(|requester| requester.push_group != *self.push_group.lock()) {
-                    sources.retain(|source| !QueuedBatch::is_pushed(*source));
+                if requester.is_some_and(|requester| requester.push_group != self.push_group.get()) {
+                    sources.retain(|source| !P::is_pushed(*source));
                 }
 
                 let mut response = reporter.report(sources, requester);
-                response.push_group = *self.push_group.lock();
+                response.push_group = self.push_group.get();
                 if list_backlog {
                     response.backlog_sources =
                         reporter.backlog_sources().map(|sources| reporter.concerning_peers(sources));
@@ -346,7 +373,7 @@ impl Endpoints {
     }
 }
 
-impl BacklogReporter {
+impl<P: Payload> BacklogReporter<P> {
     fn is_running(&self) -> bool {
         matches!(*self.backlog.lock(), BacklogSource::Live(..))
     }
@@ -367,7 +394,7 @@ impl BacklogReporter {
     }
 
     /// Returns the members and the absent nodes. A node that is lost or returns meanwhile is in one of them.
-    fn update_membership(&self, peers: &PeerClient) -> (Arc<Vec<Peer>>, Vec<(String, Duration)>) {
+    fn update_membership(&self, peers: &PeerClient<P>) -> (Arc<Vec<Peer>>, Vec<(String, Duration)>) {
         // The lock comes first, so that concurrent updates apply in the order in which they read the cluster.
         let mut witness = self.witness.lock();
 
@@ -431,7 +458,7 @@ impl BacklogReporter {
         let BacklogSource::Live(_, peers) = self.backlog.lock().clone() else { return sources };
 
         if self.flags.upgrade().is_some_and(|flags| flags.origin(peers.queue_id) == Origin::ThisNode) {
-            self.targets.remove_unshared(&mut sources);
+            (self.remove_unshared)(&mut sources);
         }
         sources
     }
@@ -448,70 +475,5 @@ impl BacklogReporter {
     fn backlog_sources(&self) -> Option<Vec<u64>> {
         let BacklogSource::Live(queue, _) = self.backlog.lock().clone() else { return None };
         queue.backlog_sources().filter(is_within_limit)
-    }
-}
-
-/// An endpoint's registration for sample ordering. Dropping it stops the ordering task.
-pub(super) struct OrderingRegistration {
-    peers: PeerClient,
-    reporter: Arc<BacklogReporter>,
-    task: AbortHandle,
-}
-
-impl OrderingRegistration {
-    /// Notifies `impairment` whenever a peer holds a target of which this endpoint has samples.
-    pub(super) fn report_waits_to(&self, impairment: &Arc<Impairment>) {
-        self.reporter.impairment.get_or_init(|| Arc::downgrade(impairment));
-    }
-
-    /// Notes that the stopped endpoint has nothing left. The node stays a member until its other queues are
-    /// empty too, and the peers need not wait for that.
-    pub(super) fn record_emptied(&self) {
-        self.reporter.emptied_at.get_or_init(Instant::now);
-    }
-
-    /// Stops the endpoint without sending its held samples, and leaves its holds to its replacement.
-    pub(super) async fn stop_for_replacement(&self, delivery: Delivery) -> DrainResult {
-        *self.reporter.held_sources.lock() = delivery.queue().begin_round().sources;
-
-        let (queue, _metrics) = delivery.into_queue();
-        queue.shutdown_for_handover(Duration::ZERO).await.drained
-    }
-
-    /// Makes the restarted endpoint wait for the samples that this one is about to transfer.
-    pub(super) fn hold_after_transfer(&self, queue: &EndpointQueue) {
-        let mut sources = queue.backlog_sources().unwrap_or_default();
-        sources.extend(queue.begin_round().sources);
-        sources.sort_unstable();
-        sources.dedup();
-
-        *self.reporter.held_sources.lock() = sources;
-    }
-
-    /// Notifies the peers that this node leaves with samples on its disk, so that they wait for its return.
-    pub(super) async fn announce_backlog(&self) {
-        let members = self.peers.cluster.peers();
-        let Some(node) = members.iter().find(|peer| peer.is_self).map(|peer| peer.name.clone()) else {
-            return;
-        };
-        let sources = self.reporter.backlog_sources();
-        let request = Request::KeepsBacklog { address: self.peers.address(), node, sources };
-
-        let requests = self.peers.cluster.calls().ask_others(&self.peers.call, &request);
-        if timeout(ANNOUNCE_TIMEOUT, requests).await.is_err() {
-            tracing::debug!("timed out notifying peers of the remaining backlog");
-        }
-    }
-}
-
-impl Drop for OrderingRegistration {
-    fn drop(&mut self) {
-        self.task.abort();
-
-        let mut backlog = self.reporter.backlog.lock();
-        if let BacklogSource::Live(queue, _) = &*backlog {
-            let report = queue.report(&queue.backlog_sources().unwrap_or_default());
-            *backlog = BacklogSource::Stopped { report: Arc::new(report), at: Instant::now() };
-        }
     }
 }
