@@ -201,6 +201,7 @@ impl<T: Routed> Driver<T> {
         }
         self.links.retain(|_, link| !link.is_obsolete());
         self.report_exclusions();
+        self.compare_groups();
 
         let is_active = self.mode.terms.is_some() && self.mode.stop_at.is_none();
         self.is_owner = is_active && self.members.iter().any(|peer| peer.is_self && is_eligible(peer));
@@ -212,6 +213,21 @@ impl<T: Routed> Driver<T> {
 
         if nodes != self.shared.routes.load().nodes() {
             self.replace_ring(nodes);
+        }
+    }
+
+    /// Updates [`Shared::has_alike_peers`], unless a peer in the ring has yet to report its terms.
+    pub(super) fn compare_groups(&self) {
+        let own = self.mode.terms.and_then(|terms| terms.group);
+        let is_alike = |link: &Link| match link.terms {
+            _ if link.needs_version_1 => Some(false),
+            terms => terms.map(|terms| own.is_some() && terms.group == own),
+        };
+
+        let peers: Option<Vec<bool>> =
+            self.links.values().filter(|link| link.is_in_ring()).map(is_alike).collect();
+        if let Some(peers) = peers.filter(|peers| !peers.is_empty()) {
+            self.shared.has_alike_peers.store(!peers.contains(&false), Relaxed);
         }
     }
 

@@ -166,6 +166,9 @@ pub(super) struct Shared<T: Routed> {
     pub has_input: AtomicBool,
     /// Whether input of another owner was processed here since the driver last checked.
     pub has_foreign_state: AtomicBool,
+    /// Whether all nodes of the ring give their output the same labels and destinations. Only with
+    /// `enabled = true` can they differ.
+    pub has_alike_peers: AtomicBool,
     pub problem: Mutex<Option<&'static str>>,
     /// Locked during each call, so that a reload waits for it before the old instance flushes.
     instance: Mutex<Option<Instance<T>>>,
@@ -260,6 +263,10 @@ impl<T: Routed> Router for Shared<T> {
         (!self.disclosure.forbids_forwarding()).then(|| self.routes.load_full())
     }
 
+    fn has_alike_nodes(&self) -> bool {
+        self.has_alike_peers.load(Relaxed) || self.mode.lock().terms.is_some_and(|terms| !terms.is_explicit)
+    }
+
     fn request_move(&self) {
         self.has_foreign_state.store(true, Relaxed);
         self.wake.notify_one();
@@ -290,6 +297,7 @@ impl<T: Routed> Forwarder<T> {
             wake: Notify::new(),
             has_input: AtomicBool::new(false),
             has_foreign_state: AtomicBool::new(false),
+            has_alike_peers: AtomicBool::new(false),
             problem: Mutex::default(),
             instance: Mutex::default(),
         };

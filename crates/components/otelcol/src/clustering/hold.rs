@@ -90,17 +90,16 @@ impl Hold {
         self.deferring_since.is_some()
     }
 
-    /// Keeps the pushed metrics, and returns the others. Their senders do not wait, because the end of the wait
-    /// depends on the link that their response would block.
+    /// Keeps the pushed metrics, and returns the others. A sender keeps waiting, because its next export could
+    /// otherwise overtake one that moves to another owner.
     pub fn keep_pushed(&mut self, metrics: Telemetry) -> Telemetry {
         let mut pulled = Telemetry::empty(Kind::Metrics);
 
-        for mut part in metrics.into_parts() {
+        for part in metrics.into_parts() {
             if is_pulled(&part) {
                 pulled.push(part);
                 continue;
             }
-            part.receipt = part.receipt.unless_awaited();
 
             for resource in split_by_resource(Telemetry::from_part(Kind::Metrics, part)) {
                 let time = newest_time(&resource);

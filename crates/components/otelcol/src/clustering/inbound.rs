@@ -146,6 +146,7 @@ impl<T: Routed> Driver<T> {
     fn observe(&mut self, envelope: &Envelope<'_>) {
         let arrived_ms = self.run_ms(Instant::now());
         let Some(link) = self.links.get_mut(envelope.sender) else { return };
+        link.terms = Some(envelope.terms);
         let is_late = link.record_arrival(envelope.queued_ms, arrived_ms) || envelope.is_late;
         let has_new_ring = std::mem::replace(&mut link.last_ring, envelope.ring) != envelope.ring;
 
@@ -156,6 +157,8 @@ impl<T: Routed> Driver<T> {
             self.update_ring();
             self.refresh();
         }
+
+        self.compare_groups();
 
         let is_waiting = self.shared.hold.lock().is_waiting();
         if (has_new_ring && envelope.ring != self.ring_hash) || (T::IS_ORDERED && is_late && !is_waiting) {
@@ -189,7 +192,8 @@ impl<T: Routed> Driver<T> {
         shared.metrics.received.inc_by(records.iter().map(Record::input_items).sum::<usize>() as u64);
 
         shared.with_instance(|instance| {
-            if T::PASSES_INPUT_ON {
+            // The end of a hold depends on the link that a delayed response would block.
+            if T::PASSES_INPUT_ON && !shared.hold.lock().is_waiting() {
                 let has_full_queue = !instance.next.all_have_capacity(T::OUTPUT);
                 let (receipt, result) =
                     Acknowledgment::new(AckPolicy { has_full_queue, reports_rejections: false });

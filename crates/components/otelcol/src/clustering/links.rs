@@ -6,6 +6,7 @@ use cluster::{PeerError, RejectionKind};
 use tokio::time::Instant;
 
 use super::header::MessageId;
+use super::header::Terms;
 use super::hold::MIN_PAUSE;
 use super::message::Response;
 
@@ -117,6 +118,8 @@ pub(super) struct Link {
     pub exclusion: Option<Failure>,
     /// Whether the peer reads only version 1 of the request.
     pub needs_version_1: bool,
+    /// The terms in the peer's last request of version 2.
+    pub terms: Option<Terms>,
     /// Set until the peer has responded with [`Progress::Settled`] to a request that is not older than this.
     pub confirm_at: Option<Instant>,
     /// The last message with records that this node has accepted from the peer.
@@ -145,6 +148,7 @@ impl Link {
             started,
             exclusion: None,
             needs_version_1: false,
+            terms: None,
             confirm_at: None,
             last_accepted: MessageId::default(),
             last_ring: 0,

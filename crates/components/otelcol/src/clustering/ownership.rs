@@ -19,6 +19,9 @@ pub(super) trait Router: Send + Sync {
     /// Returns the ring, or `None` if all state must stay on this node.
     fn routes(&self) -> Option<Arc<Routes>>;
 
+    /// Returns whether the nodes of the ring would write the same series.
+    fn has_alike_nodes(&self) -> bool;
+
     /// Causes a call of [`Routed::take_foreign`](super::Routed::take_foreign) within about a second.
     fn request_move(&self);
 }
@@ -65,10 +68,18 @@ impl Ownership {
         owners.clone()
     }
 
+    /// Returns whether the nodes of the ring would write the same series.
+    pub fn has_alike_nodes(&self) -> bool {
+        self.router().is_some_and(|router| router.has_alike_nodes())
+    }
+
+    fn router(&self) -> Option<Arc<dyn Router>> {
+        self.0.lock().as_ref().and_then(|tracker| tracker.router.upgrade())
+    }
+
     /// Sends the state of other owners to them within about a second.
     pub fn request_move(&self) {
-        let router = self.0.lock().as_ref().and_then(|tracker| tracker.router.upgrade());
-        if let Some(router) = router {
+        if let Some(router) = self.router() {
             router.request_move();
         }
     }

@@ -301,6 +301,18 @@ impl CumulativeToDelta {
             baselines.push(newer);
             return Err("its timestamp, which is older than the latest of its series");
         }
+        // Its delta of zero would replace the real one in a backend.
+        let is_repeated = |previous: &mut Baseline| {
+            time > 0
+                && time == previous.time
+                && delta.is_some()
+                && previous.value.delta_since(&current).is_some()
+        };
+        if let Some(same) = previous.take_if(is_repeated) {
+            baselines.push(same);
+            return Err("the conversion, because it repeats the latest point of its series");
+        }
+
         if let Some(previous) = &previous {
             current.replace_nan_sum(&previous.value);
         }

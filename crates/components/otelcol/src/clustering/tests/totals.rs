@@ -154,12 +154,14 @@ async fn span_metrics_continue_through_scaling_and_a_rollout() {
 
 #[tokio::test(start_paused = true)]
 async fn edges_continue_through_scaling_and_a_rollout() {
-    let mut fleet = Fleet::<ServiceGraph>::start("", 3).await;
-    fleet.scale_and_roll_out().await;
+    for settings in ["", "clustering { enabled = true }"] {
+        let mut fleet = Fleet::<ServiceGraph>::start(settings, 3).await;
+        fleet.scale_and_roll_out().await;
 
-    for metric in ["request_total", "request_client", "request_server"] {
-        assert_eq!(fleet.increase(metric), (fleet.requests, 0), "{metric}");
-        assert_eq!(fleet.series(metric).count(), 12);
+        for metric in ["request_total", "request_client", "request_server"] {
+            assert_eq!(fleet.increase(metric), (fleet.requests, 0), "{metric} with {settings:?}");
+            assert_eq!(fleet.series(metric).count(), 12);
+        }
     }
 }
 
@@ -172,6 +174,15 @@ async fn each_host_is_written_once_per_flush() {
     for points in fleet.series("traces_host_info") {
         assert!(points.len() >= 7, "{points:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn series_of_a_deleted_pod_end_on_one_node_as_in_a_cluster() {
+    let mut fleet = Fleet::<SpanMetrics>::start(EXPLICIT, 1).await;
+    fleet.run(1, true).await;
+    fleet.run(16 * 60, false).await;
+
+    assert_eq!(fleet.nodes[&1].metric("collector_otelcol_spanmetrics_series"), 0);
 }
 
 #[tokio::test(start_paused = true)]

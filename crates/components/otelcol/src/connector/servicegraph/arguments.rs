@@ -49,7 +49,7 @@ pub struct Arguments {
     #[syntax(block)]
     pub store: Store,
     /// By default, the nodes of a cluster pair the spans of each trace on one node, and count each edge on one
-    /// node. With `enabled = true`, they only pair, and each node writes the totals of its own traces.
+    /// node. With `enabled = true`, nodes whose labels differ pair spans too, and each writes its own totals.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// The components that receive the generated metrics.

@@ -23,7 +23,7 @@ use tokio::time::Instant;
 
 use super::duration;
 use super::flush_clock::FlushClock;
-use crate::clustering::{Owners, Ownership, Routed as _};
+use crate::clustering::{Owners, Ownership};
 use crate::tenant::{Tenant, TenantKeys};
 use crate::{Consumer, Exports, flush};
 use arguments::find_attribute;
@@ -151,7 +151,8 @@ impl Buffering<Otlp> for ServiceGraph {
         }
         self.expire(flush);
 
-        let owners = self.ownership().map_or_else(Owners::default, Ownership::owners);
+        let owners =
+            if self.ownership.has_alike_nodes() { self.ownership.owners() } else { Owners::default() };
         let mut series = self.series.lock();
         if series.by_key.values().any(|series| owners.is_foreign(series.tenure.key)) {
             self.ownership.request_move();

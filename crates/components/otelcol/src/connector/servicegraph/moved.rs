@@ -33,9 +33,8 @@ impl Routed for ServiceGraph {
         arguments.clustering.as_ref()
     }
 
-    /// With the block, each node keeps its totals: it may give them its own label, or have peers of 1.3.0.
     fn ownership(&self) -> Option<&Ownership> {
-        self.arguments.clustering.is_none().then_some(&self.ownership)
+        Some(&self.ownership)
     }
 
     fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<Moved> {
@@ -56,7 +55,8 @@ impl Routed for ServiceGraph {
             });
         let mut moved: Vec<Moved> = edges.collect();
 
-        if self.ownership().is_some() {
+        // A total that continued under another node's label would lose an increase.
+        if self.ownership.has_alike_nodes() {
             let mut table = self.series.lock();
             for ((tenant, pairs), series) in
                 table.by_key.extract_if(|_, series| is_foreign(series.tenure.key))
