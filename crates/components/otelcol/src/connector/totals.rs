@@ -184,11 +184,16 @@ pub(super) fn count_of(point: &DataPoint<'_>) -> Option<u64> {
 
 /// Returns the time of a moved point, which is that of its series' last input.
 pub(super) fn time_of_use(last_used: std::time::Instant) -> u64 {
-    otlp::now().saturating_sub(last_used.elapsed().as_nanos() as u64)
+    otlp::now().saturating_sub((monotonic_now() - last_used).as_nanos() as u64)
+}
+
+/// Returns the time by the runtime's clock, in the type that eviction uses.
+pub(super) fn monotonic_now() -> std::time::Instant {
+    Instant::now().into_std()
 }
 
 /// Reverses [`time_of_use`].
 pub(super) fn last_use_of(point: &DataPoint<'_>) -> std::time::Instant {
-    let now = std::time::Instant::now();
+    let now = monotonic_now();
     now.checked_sub(Duration::from_nanos(otlp::now().saturating_sub(point.time()))).unwrap_or(now)
 }

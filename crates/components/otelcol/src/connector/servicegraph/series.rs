@@ -11,7 +11,7 @@ use super::ServiceGraph;
 use super::edge::Edge;
 use crate::clustering::RoutingKey;
 use crate::connector::flush_clock::zero_range;
-use crate::connector::totals::{Accumulator, Tenure, Total};
+use crate::connector::totals::{Accumulator, Tenure, Total, monotonic_now};
 use crate::tenant::{self, Tenant};
 
 /// Series expire after this long without requests (`cleanCache` in `servicegraphconnector/connector.go`).
@@ -106,7 +106,7 @@ impl ServiceGraph {
         edge.dimensions.iter().for_each(|(name, value)| pairs.push(name, &value.as_str().into()));
 
         let Some(series) = self.series_of(table, tenant, pairs, key) else { return self.dropped.inc() };
-        series.last_used = Instant::now();
+        series.last_used = monotonic_now();
 
         let totals = series.total.increments();
         totals.requests.merge(&1);
@@ -135,7 +135,7 @@ impl ServiceGraph {
             total: Total::new(self.zero_totals()),
             tenure: Tenure::new(routing_key),
             charge: self.limit.charge(bytes),
-            last_used: Instant::now(),
+            last_used: monotonic_now(),
         }))
     }
 
@@ -154,7 +154,7 @@ impl ServiceGraph {
         period: TimeRange,
         may_write: impl Fn(&Tenure) -> bool,
     ) -> Telemetry {
-        table.by_key.retain(|_, series| series.last_used.elapsed() < SERIES_TTL);
+        table.by_key.retain(|_, series| monotonic_now() - series.last_used < SERIES_TTL);
         let waiting = Vec::from_iter(table.by_key.extract_if(|_, series| !may_write(&series.tenure)));
         table.by_key.values_mut().for_each(|series| series.total.commit());
 
@@ -171,7 +171,7 @@ impl ServiceGraph {
             series.total.start.get_or_insert(period.start);
             series.tenure.record_flush(period.end);
         }
-        table.eviction.record_flush(Instant::now());
+        table.eviction.record_flush(monotonic_now());
         if memory::budget().is_short() {
             // Deleted pods must not keep the memory that live scrape targets lack.
             table.evict(&self.limit, usize::MAX);

@@ -51,7 +51,9 @@ pub struct Arguments {
     /// Has no effect: there is no separate timestamp cache.
     #[syntax(default = 1000_usize, ignored)]
     pub metric_timestamp_cache_size: usize,
-    /// How long a resource may go without spans before its series are removed. 0 disables expiry.
+    /// How long a resource may go without spans before its series are removed. 0 disables expiry, which is Alloy's
+    /// default.
+    #[syntax(default = super::ADOPTED_SERIES_TTL)]
     pub metrics_expiration: Duration,
     /// How long a single series may go without spans before it is removed. 0 disables expiry.
     pub series_expiration: Duration,

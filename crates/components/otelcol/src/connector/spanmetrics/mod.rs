@@ -23,7 +23,7 @@ use prometheus::IntGauge;
 
 use super::dimensions::Dimensions;
 use super::flush_clock::FlushClock;
-use super::totals::{Accumulator, Tenure, Total};
+use super::totals::{Accumulator, Tenure, Total, monotonic_now};
 use super::{duration, now};
 use crate::clustering::{Ownership, RoutingKey};
 use crate::identity::{IDENTIFYING, has_instance_id};
@@ -240,7 +240,7 @@ impl Buffering<Otlp> for SpanMetrics {
             state.resources.clear();
         }
         self.expire(&mut state);
-        state.eviction.record_flush(Instant::now());
+        state.eviction.record_flush(monotonic_now());
         self.yield_to_others(memory::budget(), &mut state);
         state.has_new_spans = !waiting.is_empty();
         state.resources.extend(waiting);
@@ -333,7 +333,7 @@ impl SpanMetrics {
             tenure: Tenure::new(routing_key(&content)),
             resource_message: content,
             charge,
-            last_used: Instant::now(),
+            last_used: monotonic_now(),
             calls: HashMap::new(),
             durations: HashMap::new(),
             events: HashMap::new(),
@@ -343,7 +343,7 @@ impl SpanMetrics {
         if is_identified && !resource_series.has_attributes_of(resource) {
             resource_series.replace_resource(tenant, resource);
         }
-        resource_series.last_used = Instant::now();
+        resource_series.last_used = monotonic_now();
         resource_series
     }
 
@@ -507,21 +507,21 @@ impl SpanMetrics {
         let series = table.entry(pairs).or_insert_with(|| Series {
             typed: typed.as_ref().map(with_unique_names),
             total: Total::new(new()),
-            last_used: Instant::now(),
+            last_used: monotonic_now(),
             exemplars: vec![],
             exemplar_charges: vec![],
             charge,
             is_overflow,
             is_adopted: false,
         });
-        (series.last_used, series.is_adopted) = (Instant::now(), false);
+        (series.last_used, series.is_adopted) = (monotonic_now(), false);
         series
     }
 
     /// Removes the resources and series that have expired, and the resources beyond the cache size.
     fn expire(&self, state: &mut State) {
         let is_fresh = |last_used: Instant, expiration: Duration| {
-            expiration.is_zero() || last_used.elapsed() < expiration
+            expiration.is_zero() || monotonic_now() - last_used < expiration
         };
         let (resources, series) = (self.arguments.metrics_expiration, self.arguments.series_expiration);
         state.resources.retain(|_, resource| is_fresh(resource.last_used, resources));
