@@ -123,14 +123,7 @@ fn totals_of_15_seconds_survive_pauses() {
 
 #[test]
 fn totals_of_15_seconds_survive_a_pause_during_the_recovery_from_another() {
-    let wrong = wrong_totals_after_pauses(15, "", SHORT_GAP);
-
-    assert!(wrong.iter().all(|total| total.starts_with(STEADY)), "{wrong:?}");
-    if !wrong.is_empty() {
-        testkit::outcome::known_failure(format!(
-            "the baselines of a paused node miss a paused successor: {wrong:?}"
-        ));
-    }
+    assert_eq!(wrong_totals_after_pauses(15, "", SHORT_GAP), [""; 0]);
 }
 
 async fn roll_out_and_scale(cluster: &SimulatedCluster) {

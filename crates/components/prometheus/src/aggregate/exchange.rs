@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Cluster, Peer, PeerCall, PeerError, Rejection, RejectionKind, State};
@@ -10,9 +11,14 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use tokio::runtime::Handle;
+use tokio::time::{sleep, timeout};
 
 use super::shared::{Shared, process_of};
 use crate::reach::Reach;
+
+/// How long the baselines of a pause are offered to a peer that does not respond. It covers a pause of 30 s.
+const ORPHANS_TIMEOUT: Duration = Duration::from_secs(45);
+const ORPHANS_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Delivers partials. Both bodies depend on the state of an aggregator, which therefore encodes them.
 struct SendPartials {
@@ -99,10 +105,26 @@ impl Exchange {
 
     /// Sends the baselines that a pause has left without their targets to all peers, once they are due.
     pub(super) fn send_orphans(&self) {
-        let request = self.shared.aggregator.lock().release_orphans();
+        let request = self.shared.aggregator.lock().release_orphans().map(Bytes::from);
+        let (Some(request), Some(cluster)) = (request, &self.shared.cluster) else { return };
 
-        if let (Some(request), Some(cluster)) = (request, &self.shared.cluster) {
-            attribution::spawn(cluster.calls().ask_others(&self.call, &request.into()));
+        // The successor may be paused in turn. A repeated request has no effect.
+        let members = cluster.peers();
+        let peers = members.iter().filter(|peer| !peer.is_self).map(|peer| peer.name.clone());
+        let lost = cluster.lost_nodes().into_iter().filter(|node| node.ago < ORPHANS_TIMEOUT);
+        for name in peers.chain(lost.map(|node| node.name)) {
+            let call = SendPartials { scope: self.call.scope.clone() };
+            let (cluster, request) = (cluster.clone(), request.clone());
+            attribution::spawn(timeout(ORPHANS_TIMEOUT, async move {
+                while cluster
+                    .calls()
+                    .ask(&call, &name, &request)
+                    .await
+                    .is_err_and(|error| error.rejection_kind().is_none())
+                {
+                    sleep(ORPHANS_RETRY_INTERVAL).await;
+                }
+            }));
         }
     }
 

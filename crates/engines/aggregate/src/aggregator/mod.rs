@@ -113,6 +113,8 @@ pub struct Aggregator {
     pauses: Pauses,
     /// The sources whose leases a pause has ended.
     orphans: BTreeSet<SourceId>,
+    /// The states of former orphans that the peers must get.
+    released_orphans: Vec<(SourceId, Vec<u8>)>,
     participation: Participation,
     rivals: Rivals,
     replacement: Replacement,
@@ -184,6 +186,7 @@ impl Aggregator {
             needs_peers: false,
             pauses: Pauses::default(),
             orphans: BTreeSet::new(),
+            released_orphans: Vec::new(),
             participation: Participation::Active,
             rivals: Rivals::default(),
             replacement: Replacement::new(now),

@@ -35,11 +35,10 @@ impl Aggregator {
         }
 
         let pause = self.pauses.last.clone();
-        // A peer that has failed since then may have counted the same increases.
+        // A peer that was lost since then may have counted the same increases. If it is only paused, it can bridge
+        // the time before its own first scrape.
         if self.attendance.lost_until() > pause.end {
-            for state in &mut self.states {
-                state.first.take_unscraped(source, pause.end);
-            }
+            self.release_orphan(source);
             return false;
         }
 
@@ -53,21 +52,25 @@ impl Aggregator {
         true
     }
 
-    /// Removes the orphans when the recovery has ended, and returns a request for all peers with them.
+    fn release_orphan(&mut self, source: SourceId) {
+        let resumed_at = self.pauses.last.end;
+        let state = self.encode_by_rule(usize::MAX, |state| state.first.take_unscraped(source, resumed_at));
+        self.released_orphans.extend(state.map(|state| (source, state)));
+    }
+
+    /// Removes the orphans when the recovery has ended. Returns a request for all peers with the removed ones.
     pub fn release_orphans(&mut self) -> Option<Vec<u8>> {
-        if self.orphans.is_empty() || self.is_recovering() {
+        if !self.is_recovering() {
+            std::mem::take(&mut self.orphans).into_iter().for_each(|source| self.release_orphan(source));
+        }
+        if self.released_orphans.is_empty() {
             return None;
         }
 
-        let resumed_at = self.pauses.last.end;
         let mut request = self.start_request();
         let empty_bytes = request.0.len();
-
-        for source in std::mem::take(&mut self.orphans) {
-            let state =
-                self.encode_by_rule(usize::MAX, |state| state.first.take_unscraped(source, resumed_at));
-
-            if let Some(state) = state.filter(|state| request.0.len() + state.len() <= REQUEST_BYTES) {
+        for (source, state) in std::mem::take(&mut self.released_orphans) {
+            if request.0.len() + state.len() <= REQUEST_BYTES {
                 let mut entries = Writer::default();
                 entries.source(source);
                 entries.bytes(&state);
