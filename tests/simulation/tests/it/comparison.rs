@@ -10,30 +10,6 @@ use rig::comparison::{GATEWAY, Input, PIPELINES, Pipeline, SERVICES, Store};
 use crate::testbed::lockstep::{BackendFault, Lockstep};
 use crate::virtual_time::EPOCH;
 
-/// The pipelines that can differ, with the events and the cause. Without events, they can in any.
-const KNOWN_FAILURES: &[(&[&str], &[Event], &str)] = &[
-    (
-        &["pushed_limit"],
-        &[],
-        "a new series is dropped while its node waits for a share of a nearly full budget",
-    ),
-    (&["otlp_metrics"], &[], "the OTLP exporters of the nodes send a series independently"),
-    (&["pushed_aggregate"], PAUSES, "outputs other than totals omit the windows of a pause"),
-    (&["metric_start_time"], PAUSES, "a forwarded sample can be sent twice"),
-    (&["host_info"], &[Event::Scaling], "two owners can write the same sample"),
-    (
-        &["scrape", "aggregate", "limit", "gateway", "batched_gateway"],
-        &[Event::LongPauses],
-        "the new owner of a target overtakes the last samples of a paused node",
-    ),
-    (
-        &["cumulativetodelta"],
-        &[Event::RolloutInOutage],
-        "an OTLP exporter does not wait for the backlog of a series that has moved",
-    ),
-];
-const PAUSES: &[Event] = &[Event::ShortPauses, Event::LongPauses];
-
 /// What happens to a cluster of three nodes during the traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Event {
@@ -150,18 +126,7 @@ fn check(event: Event, default_seeds: &str, default_pipelines: &'static [Pipelin
         }
     }
 
-    let cause_of = |pipeline: &str| {
-        let mut known = KNOWN_FAILURES.iter();
-        let applies = |events: &[Event]| events.is_empty() || events.contains(&event);
-        known.find(|(names, events, _)| names.contains(&pipeline) && applies(events)).map(|(.., cause)| cause)
-    };
-    let unexpected = Vec::from_iter(failed.iter().filter(|pipeline| cause_of(pipeline).is_none()));
-    assert!(unexpected.is_empty(), "the cluster differs from one node in {unexpected:?}");
-
-    let causes = Vec::from_iter(failed.iter().map(|name| format!("{name}: {}", cause_of(name).unwrap())));
-    if !causes.is_empty() {
-        testkit::outcome::known_failure(causes.join("; "));
-    }
+    assert!(failed.is_empty(), "the cluster differs from one node in {failed:?}");
 }
 
 #[test]

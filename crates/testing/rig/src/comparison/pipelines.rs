@@ -2,6 +2,8 @@
 
 use super::input::{EXPORTS, Feed, HOSTS, INCREASE, Input, PATHS, PODS, TARGETS, TRACES, service};
 use super::query::Function::{Count, Increase, Last, Scrapes, Series, Sum, Traces};
+use super::query::Function::{CountOfAdmitted, Windows};
+use super::query::INTERVAL_SECS;
 use super::query::Query;
 use super::store::Store;
 
@@ -11,10 +13,9 @@ const POINTS: &str = "otelcol.exporter.prometheus.$NAME.input";
 const OTLP: &str = "otelcol.exporter.otlphttp.$NAME.input";
 
 const BATCH: &str = "otelcol.processor.batch.$NAME.input";
-const SCRAPE_INTERVAL_SECS: u64 = 15;
 const PUSHED_INCREASE: u64 = PODS * PATHS * INCREASE;
 
-const UP: Query = Query(Scrapes, "up", TARGETS * 120 / SCRAPE_INTERVAL_SECS);
+const UP: Query = Query(Scrapes, "up", TARGETS * 120 / INTERVAL_SECS);
 const SCRAPED: Query = Query(Increase, "scraped_total", TARGETS * PATHS * INCREASE);
 const PUSHED: Query = Query(Count, "pushed_total", PODS * PATHS * EXPORTS);
 const COUNTED: Query = Query(Count, "counted_total", PODS * PATHS * EXPORTS);
@@ -106,6 +107,9 @@ pub struct Pipeline {
     queries: &'static [Query],
     /// Whether OTLP first passes `otelcol.processor.batch`.
     is_batched: bool,
+    /// Whether an identical sample may arrive twice: from two owners while its key moves, or from a sender that
+    /// retries while its owner is paused.
+    may_repeat: bool,
 }
 
 /// An ordinary configuration with several of the components, which share their receivers and writers.
@@ -121,6 +125,7 @@ pub const GATEWAY: Pipeline = Pipeline {
     ],
     queries: &[UP, SCRAPED, PUSHED, DELTAS, GATEWAY_INFO, ERROR_TRACES, CALLS, DURATIONS, EDGES],
     is_batched: false,
+    may_repeat: false,
 };
 
 const fn pipeline(
@@ -128,7 +133,7 @@ const fn pipeline(
     routes: &'static [(Feed, Next)],
     queries: &'static [Query],
 ) -> Pipeline {
-    Pipeline { name, routes, queries, is_batched: false }
+    Pipeline { name, routes, queries, is_batched: false, may_repeat: false }
 }
 
 /// All pipelines.
@@ -144,9 +149,13 @@ pub const PIPELINES: &[Pipeline] = &[
     pipeline(
         "pushed_aggregate",
         &[(Feed::Samples, Through(SAMPLE_COUNT))],
-        &[Query(Sum, "pushed_total:15s_without_instance_count_samples", PODS * PATHS * EXPORTS)],
+        &[Query(Windows, "pushed_total:15s_without_instance_count_samples", PODS * PATHS * EXPORTS)],
     ),
-    pipeline("pushed_limit", &[(Feed::Samples, Through(LIMIT))], &[PUSHED]),
+    pipeline(
+        "pushed_limit",
+        &[(Feed::Samples, Through(LIMIT))],
+        &[Query(CountOfAdmitted, "pushed_total", PODS * PATHS * 120 / 5)],
+    ),
     pipeline("otlp_metrics", &[(Feed::Counters, Writer(OTLP))], &[COUNTED]),
     pipeline("otlp_to_prometheus", &[(Feed::Counters, Writer(POINTS))], &[COUNTED, TARGET_INFO]),
     pipeline("deltatocumulative", &[(Feed::Deltas, Through(DELTA_TO_CUMULATIVE))], &[DELTAS]),
@@ -160,15 +169,28 @@ pub const PIPELINES: &[Pipeline] = &[
         &[(Feed::Counters, Through(INTERVAL))],
         &[Query(Last, "counted_total", PUSHED_INCREASE)],
     ),
-    pipeline(
-        "metric_start_time",
-        &[(Feed::Counters, Through(START_TIME))],
-        &[Query(Increase, "counted_total", PUSHED_INCREASE), Query(Last, "counted_total", PUSHED_INCREASE)],
-    ),
+    Pipeline {
+        may_repeat: true,
+        ..pipeline(
+            "metric_start_time",
+            &[(Feed::Counters, Through(START_TIME))],
+            &[
+                Query(Increase, "counted_total", PUSHED_INCREASE),
+                Query(Last, "counted_total", PUSHED_INCREASE),
+            ],
+        )
+    },
     pipeline("tail_sampling", &[(Feed::Spans, Through(TAIL_SAMPLING))], &[ERROR_TRACES]),
     pipeline("spanmetrics", &[(Feed::Spans, Through(SPAN_METRICS))], &[CALLS, DURATIONS, TARGET_INFO]),
     pipeline("servicegraph", &[(Feed::Spans, Through(SERVICE_GRAPH))], &[EDGES]),
-    pipeline("host_info", &[(Feed::Spans, Through(HOST_INFO))], &[Query(Last, "traces_host_info", HOSTS)]),
+    Pipeline {
+        may_repeat: true,
+        ..pipeline(
+            "host_info",
+            &[(Feed::Spans, Through(HOST_INFO))],
+            &[Query(Last, "traces_host_info", HOSTS)],
+        )
+    },
     GATEWAY,
     Pipeline { name: "batched_gateway", is_batched: true, ..GATEWAY },
 ];
@@ -238,7 +260,7 @@ impl Pipeline {
             };
             let targets = Vec::from_iter((0..TARGETS).map(target)).join(", ");
             let arguments = format!(
-                "targets = [{targets}]\nscrape_interval = \"{SCRAPE_INTERVAL_SECS}s\"\nforward_to = [{scraped}]"
+                "targets = [{targets}]\nscrape_interval = \"{INTERVAL_SECS}s\"\nforward_to = [{scraped}]"
             );
             text += &block("prometheus.scrape", &arguments);
         }
@@ -283,14 +305,14 @@ impl Pipeline {
         input: &Input,
         pauses_secs: &[u64],
     ) -> Vec<String> {
-        let missable_scrapes = pauses_secs.iter().map(|pause| pause.div_ceil(SCRAPE_INTERVAL_SECS)).sum();
         let results =
-            self.queries.iter().filter_map(|query| query.compare([single, cluster], input, missable_scrapes));
+            self.queries.iter().filter_map(|query| query.compare([single, cluster], input, pauses_secs));
 
         let violations =
             [("one node", single), ("the cluster", cluster)].into_iter().filter_map(|(name, store)| {
-                let first = store.violations.first()?;
-                Some(format!("{name} has {} violations, such as {first}", store.violations.len()))
+                let repetitions = store.repetitions.iter().filter(|_| !self.may_repeat);
+                let all = Vec::from_iter(store.violations.iter().chain(repetitions));
+                Some(format!("{name} has {} violations, such as {}", all.len(), all.first()?))
             });
         violations.chain(results).collect()
     }

@@ -19,8 +19,10 @@ type Sample = (i64, f64);
 pub struct Store {
     /// The samples of each series, in order.
     pub series: BTreeMap<Labels, Vec<Sample>>,
-    /// A description of each sample that was rejected or arrived twice.
+    /// A description of each request that was rejected.
     pub violations: Vec<String>,
+    /// A description of each sample that arrived twice, which Prometheus ignores.
+    pub(super) repetitions: Vec<String>,
     /// The span IDs by trace ID.
     pub(super) traces: BTreeMap<u128, Vec<u64>>,
 }
@@ -72,7 +74,7 @@ impl Store {
                 .and_then(|stored| stored.last())
                 .is_some_and(|last| last.0 == sample.0)
             {
-                self.violations.push(format!("{labels:?}: repeated sample {sample:?}"));
+                self.repetitions.push(format!("{labels:?}: repeated sample {sample:?}"));
             } else {
                 self.series.entry(labels).or_default().push(sample);
             }
