@@ -211,6 +211,7 @@ mod tests {
             cases: vec!["case".to_owned()],
         };
         let file = CaseFile {
+            depend_on_time_zone: Vec::new(),
             id: "area/file".to_owned(),
             root: "".into(),
             cases: Vec::new(),
