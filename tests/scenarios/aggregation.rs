@@ -124,14 +124,15 @@ prometheus.remote_write "out" {{
             prometheus.raw_samples("probe_seq").await.len() == TARGETS
         })
         .await;
-        sleep_secs(2).await;
+        // The total lags by `delay`.
+        sleep_secs(2 + 3).await;
 
         // Replacing both nodes moves every target and the total.
         let start_ms = now_ms() - 1000;
         cluster.join().await.unwrap();
         stop(&cluster, 0).await;
         stop(&cluster, 1).await;
-        let end_ms = (now_ms() + 2000).max(start_ms + RANGE_MS);
+        let end_ms = (now_ms() + 2000 + 3000).max(start_ms + RANGE_MS);
         wait_until("the total and the raw series reach the end of the range", TIMEOUT, || async {
             let mut series = prometheus.raw_samples("probe_seq").await;
             series.extend(prometheus.raw_samples(total).await);
