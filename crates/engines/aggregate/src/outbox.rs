@@ -19,6 +19,8 @@ pub(crate) const END_OF_FRAMES: bool = false;
 pub(crate) struct Frame {
     pub(crate) sequence: u64,
     payload: Payload,
+    /// The window in which its increases count. It follows that of the payload if the frame is late.
+    counts_in: i64,
 }
 
 /// A frame that an owner has discarded.
@@ -27,6 +29,8 @@ struct WithheldFrame {
     predecessor: u64,
     /// The first window that the owner accepts.
     accepted_window: i64,
+    /// See [`Frame::counts_in`].
+    counts_in: i64,
     payload: Payload,
 }
 
@@ -55,7 +59,18 @@ pub(crate) struct Outbox {
 
 impl Outbox {
     pub(crate) fn push(&mut self, sequence: u64, payload: Payload) {
-        self.frames.push(Frame { sequence, payload });
+        self.frames.push(Frame { sequence, counts_in: payload.window, payload });
+    }
+
+    /// Keeps the frames that miss their window until the owner has written the earliest `open` one, to which
+    /// it adds them.
+    pub(crate) fn postpone_late_frames(&mut self, open: i64) {
+        let Some(floor) = self.succession.floor else { return };
+
+        let unmerged = self.frames.iter_mut().filter(|frame| frame.sequence > self.merged);
+        for frame in unmerged.filter(|frame| frame.payload.window > floor) {
+            frame.counts_in = frame.counts_in.max(open);
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -103,13 +118,13 @@ impl Outbox {
     pub(crate) fn acknowledge(&mut self, merged: u64, written: i64, interval: i64) {
         (self.merged, self.is_blocked) = (merged, false);
 
-        let is_done = |frame: &mut Frame| frame.sequence <= merged && frame.payload.window <= written;
-        for Frame { payload, .. } in self.frames.extract_if(.., is_done) {
+        let is_done = |frame: &mut Frame| frame.sequence <= merged && frame.counts_in <= written;
+        for Frame { payload, counts_in, .. } in self.frames.extract_if(.., is_done) {
             if let Succession { floor: Some(floor), predecessor: Some(predecessor), .. } = self.succession
                 && payload.window <= floor
             {
                 let accepted_window = floor.saturating_add(interval);
-                self.withheld.push(WithheldFrame { predecessor, accepted_window, payload });
+                self.withheld.push(WithheldFrame { predecessor, accepted_window, counts_in, payload });
             }
         }
     }
@@ -117,10 +132,10 @@ impl Outbox {
     /// Sends the withheld frames again that a predecessor has not `written`. `sequence` is the last used one.
     pub(crate) fn repeat_unwritten(&mut self, predecessor: u64, written: i64, sequence: &mut u64) {
         for frame in self.withheld.extract_if(.., |frame| frame.predecessor == predecessor) {
-            if frame.payload.window > written {
+            if frame.counts_in > written {
                 *sequence += 1;
                 let payload = Payload { window: frame.accepted_window, ..frame.payload };
-                self.frames.push(Frame { sequence: *sequence, payload });
+                self.frames.push(Frame { sequence: *sequence, counts_in: payload.window, payload });
             }
         }
     }

@@ -292,6 +292,7 @@ impl Aggregator {
         self.recover_from_pause(now);
 
         self.seal(now);
+        self.postpone_late_frames(now);
         self.exchange_locally(now);
         self.member_lists.release_unused();
 

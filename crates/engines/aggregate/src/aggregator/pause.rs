@@ -11,6 +11,8 @@ use std::ops::Range;
 use super::Aggregator;
 use super::response::{Notice, Response};
 use crate::MIN_RETENTION;
+use crate::rule::Kind;
+use crate::window_end;
 
 /// A process that has done nothing for this long was paused. It is below the 3 s after which leases end.
 const MIN_PAUSE: i64 = 2000;
@@ -85,6 +87,19 @@ impl Aggregator {
             for outbox in self.states.iter_mut().flat_map(|state| &mut state.outboxes) {
                 outbox.unlist_members();
             }
+        }
+    }
+
+    /// Keeps the frames that a pause has made late, in case their owner is paused before it has written them.
+    pub(super) fn postpone_late_frames(&mut self, now: i64) {
+        if !self.settings.is_clustered {
+            return;
+        }
+
+        for state in &mut self.states {
+            let Kind::Window(interval) = state.rule.kind else { continue };
+            let open = window_end(now - self.settings.delay, interval);
+            state.outboxes.iter_mut().for_each(|outbox| outbox.postpone_late_frames(open));
         }
     }
 
