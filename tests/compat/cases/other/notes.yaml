@@ -148,6 +148,9 @@ differences:
   - summary: "`convert` and `--config.format=prometheus` omit `OpenMetricsText2.0.0` from `scrape_protocols`, with a warning. It is an error as the only
       protocol, or as the fallback."
     reason: "The format is an experimental draft. Targets use one of the other listed protocols."
+  - summary: "For a container with several ports and an empty label, `loki.source.docker` can use the labels of another port's target than Alloy."
+    reason: "Both use the target with the lowest fingerprint, but here an empty label is the same as a missing one. The fingerprint includes the
+      container ID, so Alloy's choice also changes whenever the container is recreated. To select a port, filter the targets."
   - summary: "`discovery.docker` adds `__meta_docker_container_image` and `__meta_docker_container_image_id`."
     reason: "Prometheus 3.15 has them."
   - summary: "The `textfile` collector and `prometheus.exporter.static` accept CRLF line endings, and `textfile` also a byte-order mark. Alloy rejects
