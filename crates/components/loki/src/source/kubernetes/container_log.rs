@@ -49,7 +49,10 @@ pub struct ContainerLog {
 /// What is known about the reads since a run was noticed.
 #[derive(Clone)]
 struct Progress {
-    has_read_previous: bool,
+    /// Whether a response for this run has ended. The previous run was requested before it.
+    has_read: bool,
+    /// Whether that applies to the previous run, so that its removal loses nothing.
+    has_read_earlier: bool,
     /// Whether the run was read after it had ended.
     is_complete: bool,
     previous_failures: u32,
@@ -61,7 +64,8 @@ struct Progress {
 impl Default for Progress {
     fn default() -> Self {
         Self {
-            has_read_previous: false,
+            has_read: false,
+            has_read_earlier: false,
             is_complete: false,
             previous_failures: 0,
             kubelet_errors: (0, String::new()),
@@ -126,12 +130,18 @@ impl ContainerLog {
         }
 
         if run.id != self.run.id || restarts > 0 {
-            self.progress = Progress::default();
+            self.start_run(run.id != self.run.id && restarts <= 1);
         }
         self.progress.is_complete &= run.state.has_ended();
         self.run = run;
         self.is_run_outdated = false;
         Ok(())
+    }
+
+    /// Resets the progress for another run, which `is_next` unless runs were missed.
+    fn start_run(&mut self, is_next: bool) {
+        let has_read_earlier = is_next && self.progress.has_read && !self.run.id.is_empty();
+        self.progress = Progress { has_read_earlier, ..Progress::default() };
     }
 
     /// Requests the previous run. Returns `None` if there is none.
@@ -213,7 +223,7 @@ impl RemoteLog for ContainerLog {
         }
 
         // The cursor may count lines of the previous run. Without them, new lines wait for the response's end.
-        let needs_previous = !(has_ended && self.progress.has_read_previous);
+        let needs_previous = !(has_ended && self.progress.has_read);
         self.container.limiter.acquire(1 + usize::from(needs_previous)).await;
         let previous = if needs_previous { self.previous_log(from.since()).await? } else { None };
 
@@ -233,8 +243,10 @@ impl RemoteLog for ContainerLog {
     }
 
     fn close(&mut self, open: ContainerRuns) {
-        if let Some(reason) = &open.skipped_run {
-            self.container.report_skipped(reason);
+        // The kubelet removes a run as soon as the next one has ended.
+        let skipped_previous = open.skipped_previous.filter(|_| !self.progress.has_read_earlier);
+        if let Some(reason) = open.skipped_current.or(skipped_previous).filter(|_| !self.progress.has_read) {
+            self.container.report_skipped(&reason);
         }
         if open.newest_time > self.newest_time || open.opened_at.elapsed() > STABLE_DURATION {
             self.newest_time = self.newest_time.max(open.newest_time);
@@ -248,7 +260,7 @@ impl RemoteLog for ContainerLog {
             Outcome::KubeletError(error) => self.progress.kubelet_errors = (failures + 1, error),
             Outcome::Closed => {
                 self.progress.kubelet_errors.0 = 0;
-                self.progress.has_read_previous = true;
+                self.progress.has_read = true;
                 self.progress.is_complete = self.run.state.has_ended();
             }
         }
@@ -268,9 +280,12 @@ impl RemoteLog for ContainerLog {
         }
         id.clone_into(&mut self.discovered_id);
         if self.run.id != id {
-            self.run = Run { id: id.to_owned(), ..Run::default() };
+            // The next status shows whether there was more than one restart.
+            self.start_run(true);
+            let restart_count =
+                self.run.restart_count.map(|count| count + u32::from(!self.run.id.is_empty()));
+            self.run = Run { id: id.to_owned(), restart_count, state: RunState::Running };
             self.is_run_outdated = false;
-            self.progress = Progress::default();
         }
     }
 

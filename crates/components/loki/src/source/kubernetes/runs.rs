@@ -84,8 +84,9 @@ pub struct ContainerRuns {
     pub(super) newest_time: Option<i64>,
     pub(super) opened_at: Instant,
     pub(super) outcome: Outcome,
-    /// Why the kubelet has not served a run.
-    pub(super) skipped_run: Option<String>,
+    /// Why the kubelet has not served the previous run, and the current one.
+    pub(super) skipped_previous: Option<String>,
+    pub(super) skipped_current: Option<String>,
 }
 
 impl ContainerRuns {
@@ -108,7 +109,8 @@ impl ContainerRuns {
             newest_time: None,
             opened_at: Instant::now(),
             outcome: Outcome::Interrupted,
-            skipped_run: None,
+            skipped_previous: None,
+            skipped_current: None,
         }
     }
 
@@ -158,7 +160,7 @@ impl ContainerRuns {
             RunPart::End(Rest::Unfinished(line)) => Some(line),
             // A previous run that the kubelet cannot read must not block the current one.
             RunPart::End(Rest::KubeletError(error)) => {
-                self.skipped_run = Some(error);
+                self.skipped_previous = Some(error);
                 None
             }
         };
@@ -172,7 +174,7 @@ impl ContainerRuns {
         let rest = match part {
             RunPart::Lines(lines) => {
                 // If the position is in this run, the previous one has been read.
-                self.skipped_run.take_if(|_| lines.iter().any(|(_, mark)| self.from.ends_with(*mark)));
+                self.skipped_previous.take_if(|_| lines.iter().any(|(_, mark)| self.from.ends_with(*mark)));
                 return Ok(Batch::from_iter(lines));
             }
             RunPart::Expired => return Err(ClassifiedError::default()),
@@ -183,13 +185,13 @@ impl ContainerRuns {
         match rest {
             Rest::None => Ok(Batch::default()),
             Rest::Unfinished(line) if self.from.ends_with(line.1) => {
-                self.skipped_run = None;
+                self.skipped_previous = None;
                 Ok(Batch::from_iter([line]))
             }
             Rest::Unfinished(line) if self.has_ended => Ok(Batch::from_iter([line])),
             Rest::Unfinished(line) => Ok(Batch { unfinished: vec![line], ..Batch::default() }),
             Rest::KubeletError(error) if error.starts_with(CONTAINER_REMOVED_MESSAGE) => {
-                self.skipped_run = Some(error);
+                self.skipped_current = Some(error);
                 Ok(Batch::default())
             }
             Rest::KubeletError(error) => {

@@ -345,7 +345,26 @@ async fn a_removed_previous_run_is_reported_unless_the_position_is_past_it() {
     for (cursor, is_reported) in [(Cursor::default(), true), (after_line, false)] {
         let mut open = container_log(&server.url(""), "p").open(&cursor).await.unwrap().unwrap();
         while ContainerLog::read(&mut open).await.unwrap().is_some() {}
-        assert_eq!(open.skipped_run.is_some(), is_reported);
+        assert_eq!(open.skipped_previous.is_some(), is_reported);
+    }
+}
+
+#[tokio::test]
+async fn only_a_removed_run_that_was_not_read_is_counted() {
+    let server = Server::start(|request| match request.uri().query().unwrap().contains("previous=true") {
+        true => build_response(200, "unable to retrieve container logs for containerd://1"),
+        false => build_response(200, ""),
+    })
+    .await;
+    let counter = IntCounter::new("a", "a").unwrap();
+    let counters = Counters { skipped_runs: Warning::new(counter.clone(), "x", "x"), ..Counters::detached() };
+    let access = Access::Server { url: server.url("").parse().unwrap(), client: Box::default() };
+    let mut log = ContainerLog::new(&Watches::shared().api(&access), &target("p", "1"), &counters).unwrap();
+
+    for id in ["1", "2", "3"] {
+        log.set_revision(id);
+        assert_eq!(read_once(&mut log).await, (Vec::new(), None));
+        assert_eq!(counter.get(), 1, "after run {id}");
     }
 }
 
