@@ -40,7 +40,10 @@ impl NeighborControl {
 
         let rejection = Rejection::new(503, "the neighbor has failed");
         for receipt in outage.into_iter().flat_map(|outage| outage.receipts) {
-            receipt.reject(&rejection);
+            // By default, a writer does not pass its failure on to a waiting sender.
+            if !receipt.is_awaited() {
+                receipt.reject(&rejection);
+            }
             receipt.acknowledge();
         }
     }
