@@ -144,7 +144,8 @@ fn failing_neighbor_causes_no_duplicates(case: Case<'_>) -> Result<(), Unverifie
 
     for &(marker, capacity) in &stages {
         run.neighbor.fail(capacity);
-        let reply = run.send_record(marker)?;
+        let record = (case.driver.record)(marker);
+        let reply = run.send(&[&record])?;
 
         // A topic keeps its records, so its consumer waits for a full output instead of overflowing it.
         let is_topic = matches!(case.driver.input, Input::Kafka | Input::EventHubs);
@@ -155,7 +156,7 @@ fn failing_neighbor_causes_no_duplicates(case: Case<'_>) -> Result<(), Unverifie
 
         run.neighbor.recover();
         if reply == Reply::Retry {
-            run.send_record(marker)?;
+            run.send(&[&record])?;
         }
         run.wait_for(marker)?;
     }
