@@ -4,6 +4,7 @@
 //! a discovered target, that hash cannot be reproduced. Components whose IDs differ only in such hashes
 //! therefore form a group, in which a position is found by the log that it describes.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -61,7 +62,7 @@ pub(crate) struct Cursor {
 }
 
 /// A stored offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Offset {
     /// The number of bytes that were read.
     Bytes(u64),
@@ -103,7 +104,12 @@ impl Group {
                 let value = Cursor { text: yaml::cursor(value), has_labels: !key.labels.is_empty() };
                 self.cursors.entry(name.to_owned()).or_default().push(Stored { file, value });
             }
-            None => self.offsets.entry(key).or_default().stored.push(Stored { file, value: value.into() }),
+            None => self
+                .offsets
+                .entry(key.without_empty_labels())
+                .or_default()
+                .stored
+                .push(Stored { file, value: value.into() }),
         }
     }
 }
@@ -124,7 +130,10 @@ impl Inherited {
     #[must_use]
     pub fn offset(&self, path: &str, labels: &str) -> Option<Offset> {
         let offsets = self.group.offsets.get(&Key { path: path.to_owned(), labels: labels.to_owned() })?;
-        let stored = self.available(&offsets.stored).max_by_key(|stored| self.rank(&stored.file))?;
+        // Entries of one file can differ only in empty labels. The lowest offset loses no line.
+        let stored = self
+            .available(&offsets.stored)
+            .max_by_key(|stored| (self.rank(&stored.file), Reverse(stored.value)))?;
 
         offsets.is_used.store(true, Ordering::Relaxed);
         Some(if stored.file.precedes(Path::new(path)) { Offset::Bytes(0) } else { stored.value })

@@ -130,16 +130,16 @@ impl Inventory {
 }
 
 fn find_unused(group: &Group, add: &mut impl FnMut(&StoredFile, UnusedCause)) {
-    // Alloy keeps the entries of a file's earlier labels.
+    // Alloy keeps the entries of a file's earlier labels, and has one for each link to a file.
+    let identity = |path: &str| platform::fs::stat(Path::new(path)).ok().map(|file| (file.dev(), file.ino()));
     let is_used = |offsets: &Offsets| offsets.is_used.load(Ordering::Relaxed);
     let used = group.offsets.iter().filter(|(_, offsets)| is_used(offsets));
-    let resumed: HashSet<&str> = used.map(|(key, _)| key.path.as_str()).collect();
+    let resumed: HashSet<_> = used.filter_map(|(key, _)| identity(&key.path)).collect();
 
     for (key, offsets) in &group.offsets {
         let Some(latest) = offsets.stored.iter().max_by_key(|stored| stored.file.saved_at) else { continue };
-        if !resumed.contains(key.path.as_str())
-            && latest.value != Offset::Bytes(0)
-            && Path::new(&key.path).exists()
+        if latest.value != Offset::Bytes(0)
+            && identity(&key.path).is_some_and(|file| !resumed.contains(&file))
         {
             add(
                 &latest.file,
@@ -296,5 +296,31 @@ mod tests {
         let [unused] = &Inventory::read(storage.path()).unused()[..] else { panic!() };
         assert_eq!(unused.owner, "m.n/otelcol.receiver.filelog.f");
         assert!(matches!(unused.cause, UnusedCause::Unreadable(_)));
+    }
+
+    #[cfg(unix)]
+    #[test]
+    fn position_of_a_link_to_a_resumed_file_is_not_listed() {
+        let storage = tempfile::tempdir().unwrap();
+        let paths = ["log", "symbolic", "hard"].map(|name| storage.path().join(name));
+        let [log, symbolic, hard] = paths.each_ref().map(|path| path.to_str().unwrap());
+        fs::write(log, "line\n").unwrap();
+        std::os::unix::fs::symlink(log, symbolic).unwrap();
+        fs::hard_link(log, hard).unwrap();
+        store(storage.path(), "loki.source.file.a", 1, &[(log, "5"), (symbolic, "5"), (hard, "5")]);
+
+        let inventory = Inventory::read(storage.path());
+        assert!(inventory.inherited("loki.source.file.a", None, |_| false).offset(log, "{}").is_some());
+        assert_eq!(inventory.unused(), []);
+    }
+
+    #[test]
+    fn position_with_an_empty_label_is_inherited() {
+        let storage = tempfile::tempdir().unwrap();
+        let text = "positions:\n  ? path: /log\n    labels: '{env=\"\", job=\"j\"}'\n  : \"5\"\n";
+        fs::write(storage.path().join(yaml::FILE_NAME), text).unwrap();
+
+        let inherited = Inventory::read(storage.path()).inherited("", None, |_| false);
+        assert_eq!(inherited.offset("/log", "{job=\"j\"}"), Some(Offset::Bytes(5)));
     }
 }

@@ -35,6 +35,29 @@ pub struct Key {
     pub labels: String,
 }
 
+impl Key {
+    /// Removes the labels that have an empty value. Alloy stores them, but the collector's targets have none.
+    pub(crate) fn without_empty_labels(self) -> Self {
+        let Some(mut rest) = self.labels.strip_prefix('{').and_then(|rest| rest.strip_suffix('}')) else {
+            return self;
+        };
+        let mut kept = Vec::new();
+        while let Some((name, quoted)) = rest.split_once("=\"") {
+            let mut is_escaped = false;
+            let is_end = |char| {
+                let is_end = char == '"' && !is_escaped;
+                is_escaped = char == '\\' && !is_escaped;
+                is_end
+            };
+            let Some((value, next)) = quoted.split_once(is_end) else { return self };
+
+            kept.extend((!value.is_empty()).then(|| format!("{name}=\"{value}\"")));
+            rest = next.trim_start_matches(", ");
+        }
+        Self { labels: format!("{{{}}}", kept.join(", ")), ..self }
+    }
+}
+
 /// Returns the cursor in a position.
 #[must_use]
 pub fn cursor(value: &Value) -> String {
@@ -71,6 +94,19 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn only_empty_labels_are_removed() {
+        for (labels, expected) in [
+            (r#"{a="", b="1", c=""}"#, r#"{b="1"}"#),
+            (r#"{a=""}"#, "{}"),
+            (r#"{a="x\", b=\"", c="\\", d=""}"#, r#"{a="x\", b=\"", c="\\"}"#),
+            ("", ""),
+        ] {
+            let key = Key { path: String::new(), labels: labels.to_owned() };
+            assert_eq!(key.without_empty_labels().labels, expected);
+        }
+    }
 
     proptest! {
         #[test]
