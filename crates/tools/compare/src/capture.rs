@@ -21,6 +21,26 @@ const MAX_BYTES: usize = 1 << 30;
 /// ones. Later samples are not compared.
 const MAX_SAMPLE_BYTES: usize = 512 << 20;
 
+/// The prefixes of the request headers that a protocol or an agent sets, and that of the tenant.
+const STANDARD_HEADERS: [&str; 14] = [
+    "accept",
+    "connect-",
+    "connection",
+    "content-",
+    "grpc-",
+    "host",
+    "retry-attempt",
+    "traceparent",
+    "transfer-encoding",
+    "user-agent",
+    "x-agent-id",
+    "x-alloy-id",
+    "x-prometheus-remote-write-",
+    "x-scope-orgid",
+];
+/// The number of header names to list, which is far more than a configuration sets.
+const MAX_HEADERS: usize = 1000;
+
 /// Series whose value is a status. A failure in one agent may change nothing else about its output.
 const STATUS_SERIES: [&str; 2] = ["up", "probe_success"];
 
@@ -92,6 +112,8 @@ pub struct Received {
     /// The number of samples and records that the rules excluded.
     pub ignored: u64,
     pub profile_requests: u64,
+    /// The names of the configured request headers, each with its writer. Their values may be secret.
+    pub headers: BTreeSet<String>,
 }
 
 /// The arrivals of one record.
@@ -208,6 +230,7 @@ impl Capture {
     fn handle(&self, request: Request<Bytes>, writer: &str) -> Response<Bytes> {
         let (head, body) = request.into_parts();
         self.0.store.lock().count_request(writer, Protocol::of(&head));
+        self.0.store.lock().add_headers(writer, &head.headers);
 
         let Some(protocol) = Protocol::of(&head) else {
             let paths =
@@ -263,6 +286,17 @@ impl Store {
         self.requests += 1;
         self.received.idle_writers.remove(writer);
         self.received.profile_requests += u64::from(protocol == Some(Protocol::Profiles));
+    }
+
+    fn add_headers(&mut self, writer: &str, headers: &HeaderMap) {
+        let is_standard =
+            |name: &str| name == "te" || STANDARD_HEADERS.iter().any(|prefix| name.starts_with(prefix));
+        let names = headers.keys().filter(|name| !is_standard(name.as_str()));
+        let listed = names
+            .map(|name| if writer.is_empty() { name.to_string() } else { format!("{name} of {writer}") });
+
+        let capacity = MAX_HEADERS.saturating_sub(self.received.headers.len());
+        self.received.headers.extend(listed.take(capacity));
     }
 
     fn add_scrape_time(&mut self, time: UnixNanos) {
@@ -426,5 +460,17 @@ mod tests {
             assert_ne!(captured(name, &["0"]), captured(name, &["1"]));
             assert_eq!(captured(name, &["0", "1", "stale"]), captured(name, &["1", "1", "0"]));
         }
+    }
+
+    #[test]
+    fn configured_headers_are_listed_without_their_values() {
+        let capture = Capture::new(Precision::Live, Vec::new());
+        let request = Request::post("/loki/api/v1/push")
+            .header("content-type", "application/json")
+            .header("x-scope-orgid", "tenant")
+            .header("x-team", "secret");
+        capture.handle(request.body(Bytes::from(r#"{"streams":[]}"#)).unwrap(), "loki.write.w");
+
+        assert_eq!(Vec::from_iter(&capture.0.store.lock().received.headers), ["x-team of loki.write.w"]);
     }
 }

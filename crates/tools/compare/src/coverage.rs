@@ -19,6 +19,7 @@ pub enum Gap {
     InvalidText,
     OtherAgents,
     Profiles,
+    Headers,
     Components,
     Disabled,
 }
@@ -54,6 +55,7 @@ impl Gap {
             }
             Self::OtherAgents => ("other_agents", "Own metrics of agents that are not under test"),
             Self::Components => ("components", "Components from which no data reached the comparison"),
+            Self::Headers => ("headers", "Request headers other than the tenant, which may be secret"),
             Self::Profiles => ("profiles", "Requests with profiles"),
             Self::Disabled => ("disabled", "Parts of the configuration that were disabled"),
         }
@@ -98,7 +100,9 @@ impl Coverage {
         entry.count += count;
 
         // The user must know every such part, and the configuration bounds their number.
-        if matches!(gap, Gap::Disabled | Gap::Components) || entry.examples.len() < self.max_examples {
+        if matches!(gap, Gap::Disabled | Gap::Components | Gap::Headers)
+            || entry.examples.len() < self.max_examples
+        {
             entry.examples.extend(example.filter(|name| !name.is_empty()).map(str::to_owned));
         }
     }

@@ -32,6 +32,9 @@ impl Evaluation<'_> {
             self.coverage.add(Gap::Ignored, agent.ignored, None);
             self.coverage.add(Gap::Profiles, agent.profile_requests, None);
         }
+        for header in received[0].headers.union(&received[1].headers) {
+            self.coverage.add(Gap::Headers, 1, Some(header));
+        }
         merge_variants(&mut received, &mut self.coverage);
         self.note_harmless_metadata(&mut received);
         self.note_unobserved(&received[0], &received[1]);

@@ -53,6 +53,24 @@ impl Forwarding {
             }
         }
 
-        self.data.iter().map(|component| component.id.as_str()).filter(|id| !observed.contains(id)).collect()
+        // An import only declares components, and its instances are listed under their own IDs.
+        let components = self.data.iter().filter(|component| !component.name.starts_with("import."));
+        components.map(|component| component.id.as_str()).filter(|id| !observed.contains(id)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_import_is_not_listed() {
+        let component = |name: &str| Component {
+            id: format!("{name}.m"),
+            name: name.to_owned(),
+            forwarded_to: Vec::new(),
+        };
+        let forwarding = Forwarding { data: vec![component("import.string"), component("loki.source.file")] };
+        assert_eq!(forwarding.unobserved(&Served::default()), ["loki.source.file.m"]);
     }
 }
