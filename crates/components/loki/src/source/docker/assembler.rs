@@ -37,6 +37,8 @@ struct PartialLine {
     bytes: Vec<u8>,
     /// The time of the last pieces that have text, and their offset.
     last_pieces: (i64, usize),
+    /// Whether the line has waited for a later piece.
+    was_held: bool,
 }
 
 impl PartialLine {
@@ -61,7 +63,7 @@ impl PartialLine {
         let text = String::from_utf8(self.bytes)
             .unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
         let line = Line { time: self.time, text, stream };
-        let mark = mark.unwrap_or_else(|| Mark::from(&line));
+        let mark = mark.unwrap_or_else(|| Mark::from(&line)).delayed(self.was_held);
         (!line.text.is_empty()).then_some((line, mark))
     }
 }
@@ -71,7 +73,7 @@ pub(super) struct LineAssembler {
     properties: LogProperties,
     /// The partial line of each stream.
     partial: [Option<PartialLine>; 2],
-    /// The time of the newest piece, including empty and dropped ones.
+    /// The time of the last piece, including empty and dropped ones.
     pub newest_time: Option<i64>,
     warnings: Warnings,
 }
@@ -97,7 +99,7 @@ impl LineAssembler {
                 self.warnings.untimed_text.add(u64::from(!piece.text.is_empty()));
                 continue;
             };
-            self.newest_time = self.newest_time.max(Some(time));
+            self.newest_time = Some(time);
             if !self.properties.is_stream_dropped[stream] {
                 self.add(stream, time, text, &mut lines);
             }
@@ -119,7 +121,7 @@ impl LineAssembler {
             self.partial[stream].take_if(is_of_earlier_run).and_then(|line| line.finish(stream, false)),
         );
 
-        let new_line = || PartialLine { time, bytes: Vec::new(), last_pieces: (time, 0) };
+        let new_line = || PartialLine { time, bytes: Vec::new(), last_pieces: (time, 0), was_held: false };
         let mut line = self.partial[stream].take().unwrap_or_else(new_line);
         // A response that begins at a line's bare newline has no line for the mark to identify.
         if time != line.last_pieces.0 && !matches!(text, b"" | b"\n" | b"\r" | b"\r\n") {
@@ -136,7 +138,7 @@ impl LineAssembler {
             self.warnings.split_lines.add(1);
             lines.extend(line.finish(stream, false));
         } else {
-            self.partial[stream] = Some(line);
+            self.partial[stream] = Some(PartialLine { was_held: true, ..line });
         }
     }
 
@@ -200,7 +202,7 @@ pub(super) mod tests {
         let mut forwarded = Vec::new();
         for mut batch in batches {
             for (line, mark) in duplicates.push(batch.take_marked_lines()) {
-                cursor.advance(mark);
+                cursor.advance_with_clock(mark);
                 cursor.set_unfinished(batch.unfinished_since);
                 forwarded.push(line);
             }

@@ -75,6 +75,8 @@ impl ContainerLog {
 }
 
 impl RemoteLog for ContainerLog {
+    const IS_IN_CLOCK_ORDER: bool = true;
+
     type Open = OpenLog;
 
     fn probe_effect(&self) -> ProbeEffect {

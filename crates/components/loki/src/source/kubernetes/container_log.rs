@@ -196,6 +196,8 @@ impl ContainerLog {
 }
 
 impl RemoteLog for ContainerLog {
+    const IS_IN_CLOCK_ORDER: bool = true;
+
     type Open = ContainerRuns;
 
     /// The kubelet serves each run of a container separately, and keeps the last two. The previous run comes
@@ -235,7 +237,13 @@ impl RemoteLog for ContainerLog {
                 self.container.report_skipped("the requests for the previous run have failed");
             }
         }
-        Ok(Some(ContainerRuns::new(previous, current, from, has_ended)))
+
+        // Once the log is followed, the restart count reveals missed runs.
+        let is_resumed =
+            self.newest_time.is_none() && !self.progress.has_read && !self.progress.has_read_earlier;
+        let mut runs = ContainerRuns::new(previous, current, from, has_ended);
+        runs.gap_reporter = is_resumed.then(|| self.container.clone());
+        Ok(Some(runs))
     }
 
     async fn read(open: &mut ContainerRuns) -> Result<Option<Batch>, ClassifiedError> {

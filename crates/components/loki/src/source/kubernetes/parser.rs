@@ -40,6 +40,7 @@ pub(super) struct LineParser {
     continuation: Option<Continuation>,
     /// The time of the first timestamped line, which identifies the run.
     pub first_time: Option<i64>,
+    /// The time of the last timestamped line.
     pub newest_time: Option<i64>,
     counters: Counters,
 }
@@ -80,7 +81,7 @@ impl LineParser {
             (None, parsed) if is_at_start && self.is_older_text(parsed) => None,
             (None, Some((time, rest))) => {
                 self.first_time.get_or_insert(time);
-                self.newest_time = self.newest_time.max(Some(time));
+                self.newest_time = Some(time);
                 Some(marked_line(time, rest))
             }
             (None, None) => Some(self.without_timestamp(&text)),

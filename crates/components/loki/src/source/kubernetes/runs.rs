@@ -1,11 +1,14 @@
 //! Reads the previous and the current run of a container as one log.
 
+use std::sync::Arc;
+
 use component::ClassifiedError;
 use futures_util::future::BoxFuture;
 use kubernetes::{Lines, StreamEnd};
 use tokio::time::Instant;
 
 use super::parser::{LineParser, Rest};
+use super::requests::Container;
 use crate::source::remote::{Batch, Cursor, MarkedLine};
 
 /// The maximum number of lines in a batch.
@@ -80,8 +83,11 @@ pub struct ContainerRuns {
     /// The time of the previous run's first line. During a restart backoff, the kubelet serves the same run
     /// as the current one too.
     previous_first_time: Option<i64>,
-    /// The time of the newest line of either run.
+    /// The time of the last line of either run.
     pub(super) newest_time: Option<i64>,
+    /// The container to report if its previous run begins after the position. The position is then in a run or
+    /// a file that the kubelet has removed.
+    pub(super) gap_reporter: Option<Arc<Container>>,
     pub(super) opened_at: Instant,
     pub(super) outcome: Outcome,
     /// Why the kubelet has not served the previous run, and the current one.
@@ -107,6 +113,7 @@ impl ContainerRuns {
             has_ended,
             previous_first_time: None,
             newest_time: None,
+            gap_reporter: None,
             opened_at: Instant::now(),
             outcome: Outcome::Interrupted,
             skipped_previous: None,
@@ -133,7 +140,7 @@ impl ContainerRuns {
                 }
                 Stage::Current(stream) => {
                     let part = stream.next().await?;
-                    self.newest_time = self.newest_time.max(stream.parser.newest_time);
+                    self.newest_time = stream.parser.newest_time.or(self.newest_time);
                     let first_time = stream.parser.first_time;
                     if first_time.is_some() && first_time == self.previous_first_time {
                         self.stage = Stage::Done;
@@ -154,7 +161,10 @@ impl ContainerRuns {
 
     fn on_previous(&mut self, part: RunPart) -> Result<Batch, ClassifiedError> {
         let last_line = match part {
-            RunPart::Lines(lines) => return Ok(Batch::from_iter(lines)),
+            RunPart::Lines(lines) => {
+                self.gap_reporter.take_if(|_| lines.iter().any(|(_, mark)| self.from.ends_with(*mark)));
+                return Ok(Batch::from_iter(lines));
+            }
             RunPart::Expired => return Err(ClassifiedError::default()),
             RunPart::End(Rest::None) => None,
             RunPart::End(Rest::Unfinished(line)) => Some(line),
@@ -164,6 +174,12 @@ impl ContainerRuns {
                 None
             }
         };
+        if let Some(container) = self.gap_reporter.take()
+            && self.previous_first_time.is_some_and(|time| self.from.precedes(time))
+        {
+            container
+                .report_skipped("the run of the stored position was removed; any later lines of it are lost");
+        }
         if let Stage::Previous(_, current) = std::mem::replace(&mut self.stage, Stage::Done) {
             self.stage = Stage::Switching(current, last_line);
         }

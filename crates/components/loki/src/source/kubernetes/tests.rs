@@ -477,3 +477,44 @@ async fn pod_status_decides_whether_a_rejected_log_is_retried() {
         assert_eq!(read(pod).await, (Vec::new(), None), "{pod}");
     }
 }
+
+#[tokio::test]
+async fn log_continues_after_the_clock_steps_back() {
+    for is_step_received in [true, false] {
+        let mut fixture = Fixture::new(true).await;
+        fixture.write(0, "ahead\n");
+        if is_step_received {
+            fixture.write(-3_600_000, "corrected\n");
+        }
+        fixture.restart_component().await;
+        fixture.expect_lines("").await;
+
+        fixture.restart_component().await;
+        fixture.write(if is_step_received { 5000 } else { -3_600_000 }, "later\n");
+        fixture.expect_lines("").await;
+    }
+}
+
+#[tokio::test]
+async fn a_run_that_was_removed_during_downtime_is_counted() {
+    let server = Server::start(|request| match request.uri().query().unwrap().contains("previous=true") {
+        true => build_response(200, "1970-01-01T00:00:20Z a\n"),
+        false => build_response(200, "1970-01-01T00:00:30Z a\n"),
+    })
+    .await;
+    let access = Access::Server { url: server.url("").parse().unwrap(), client: Box::default() };
+
+    for (second, expected) in [(10, 1), (20, 0), (30, 0)] {
+        let counter = IntCounter::new("a", "a").unwrap();
+        let counters =
+            Counters { skipped_runs: Warning::new(counter.clone(), "x", "x"), ..Counters::detached() };
+        let mut log =
+            ContainerLog::new(&Watches::shared().api(&access), &target("p", "3"), &counters).unwrap();
+        let mut cursor = Cursor::default();
+        cursor.advance(Mark::new(second * 1_000_000_000, "a", 0));
+
+        let mut open = log.open(&cursor).await.unwrap().unwrap();
+        while ContainerLog::read(&mut open).await.unwrap().is_some() {}
+        assert_eq!(counter.get(), expected, "position at {second}");
+    }
+}

@@ -1,5 +1,8 @@
 //! Resumes a log that the server can seek only by second, not by line.
 
+use std::time::Duration;
+
+use tokio::time::Instant;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::Line;
@@ -7,6 +10,12 @@ use super::Line;
 const NANOS: i64 = 1_000_000_000;
 /// Precedes [`Cursor::unfinished_second`], which is stored in place of a token.
 const UNFINISHED_PREFIX: &str = "unfinished:";
+/// Precedes [`Cursor::second_before_step`], which is stored in place of a token.
+const STEP_PREFIX: &str = "step:";
+/// Limit the search for the last forwarded line after a clock step, because the server may have dropped that
+/// line. The lines that are held by then are forwarded, even if they may be repeats.
+const MAX_SEARCH_BYTES: usize = 1 << 20;
+const MAX_SEARCH_TIME: Duration = Duration::from_secs(5);
 
 /// Identifies a line when a log is read again. For a line whose pieces have different times, it describes the
 /// last piece, because a response can begin inside the line.
@@ -15,6 +24,8 @@ pub struct Mark {
     second: i64,
     /// It is persisted, so it must be stable across versions.
     hash: u64,
+    /// Whether newer lines may have ended before this one, so that its time is no sign of a clock step.
+    is_delayed: bool,
 }
 
 impl Mark {
@@ -22,7 +33,13 @@ impl Mark {
     #[must_use]
     pub fn new(time: i64, text: &str, stream: usize) -> Self {
         let hash = xxh3_64_with_seed(text.as_bytes(), time.cast_unsigned() ^ stream as u64);
-        Self { second: time.div_euclid(NANOS), hash }
+        Self { second: time.div_euclid(NANOS), hash, is_delayed: false }
+    }
+
+    /// Sets whether the line was held while it waited for its end.
+    #[must_use]
+    pub fn delayed(self, is_delayed: bool) -> Self {
+        Self { is_delayed, ..self }
     }
 
     /// Distinguishes a line that was forwarded without its end from a complete one with the same text.
@@ -53,6 +70,9 @@ pub struct Cursor {
     last_line_hash: u64,
     /// The second in which a line began that has not ended yet, if that is before the counted lines.
     unfinished_second: Option<i64>,
+    /// The newest second from before the server's clock stepped back, until the counted lines have passed it.
+    /// Until then, a response begins with earlier lines that have later times.
+    second_before_step: Option<i64>,
     /// The server's own position token, if it supports one. It overrides the other fields.
     pub token: Box<str>,
 }
@@ -80,6 +100,16 @@ impl Cursor {
         (self.first_counted_second()..=self.second).contains(&time.div_euclid(NANOS))
     }
 
+    /// Whether the cursor follows a line, and all forwarded lines are from seconds before this time.
+    #[must_use]
+    pub fn precedes(&self, time: i64) -> bool {
+        self.newest_second().is_some() && self.highest_second() < time.div_euclid(NANOS)
+    }
+
+    fn highest_second(&self) -> i64 {
+        self.second_before_step.map_or(self.second, |second| second.max(self.second))
+    }
+
     /// Whether this is the last line that was forwarded.
     #[must_use]
     pub fn ends_with(&self, mark: Mark) -> bool {
@@ -92,9 +122,28 @@ impl Cursor {
         Self { second: second + 1, ..Self::default() }
     }
 
+    /// Records a forwarded line of a log that is written in the order of the server's clock. The cursor moves
+    /// back with that clock, because the server would otherwise omit the next lines.
+    pub fn advance_with_clock(&mut self, mark: Mark) {
+        if mark.second < self.first_counted_second() && !mark.is_delayed {
+            self.second_before_step = Some(self.highest_second());
+            (self.second, self.line_counts) = (mark.second, [0, 0]);
+        }
+        self.advance(mark);
+
+        let first_counted = self.first_counted_second();
+        self.second_before_step.take_if(|second| *second < first_counted);
+    }
+
+    /// Requests the whole log next, because the server's clock has stepped back by an unknown amount.
+    pub fn search_from_start(&mut self) {
+        self.second_before_step = Some(self.highest_second());
+        self.unfinished_second = Some(0);
+    }
+
     /// Records a forwarded line.
     pub fn advance(&mut self, line: impl Into<Mark>) {
-        let Mark { second, hash } = line.into();
+        let Mark { second, hash, .. } = line.into();
         if second > self.second {
             let previous_count = if second == self.second + 1 { self.line_counts[1] } else { 0 };
             self.line_counts = [previous_count, 0];
@@ -122,11 +171,11 @@ impl Cursor {
 
     /// Returns values that only grow while a log is read. The tokens of clustered sources start with numbers
     /// that also grow, and they advance without lines too.
-    fn progress(&self) -> (i64, u64, Vec<u64>) {
+    fn progress(&self) -> (i64, bool, i64, u64, Vec<u64>) {
         let lines = self.line_counts.iter().copied().map(u64::from).sum();
         let token = self.token.split(':').map_while(|number| number.parse().ok()).collect();
 
-        (self.second, lines, token)
+        (self.highest_second(), self.second_before_step.is_some(), self.second, lines, token)
     }
 
     /// Creates a cursor from a server's position token.
@@ -140,7 +189,9 @@ impl Cursor {
     pub fn encode(&self) -> String {
         let Self { second, line_counts: [previous_count, current_count], last_line_hash, .. } = self;
         let unfinished = self.unfinished_second.map(|second| format!("{UNFINISHED_PREFIX}{second}"));
-        let rest = unfinished.as_deref().unwrap_or(&self.token);
+        let step = self.second_before_step.map(|second| format!("{STEP_PREFIX}{second}"));
+        let seconds = Vec::from_iter(unfinished.into_iter().chain(step)).join(" ");
+        let rest = if seconds.is_empty() { &*self.token } else { &seconds };
         format!("{second} {previous_count} {current_count} {last_line_hash:x} {rest}").trim_end().to_owned()
     }
 
@@ -156,15 +207,22 @@ impl Cursor {
         };
 
         let rest = words.next().unwrap_or_default();
-        match rest.strip_prefix(UNFINISHED_PREFIX) {
-            Some(second) => cursor.unfinished_second = Some(second.parse().ok()?),
-            None => cursor.token = rest.into(),
+        if !rest.starts_with(UNFINISHED_PREFIX) && !rest.starts_with(STEP_PREFIX) {
+            cursor.token = rest.into();
+            return Some(cursor);
+        }
+        for word in rest.split(' ') {
+            match word.strip_prefix(UNFINISHED_PREFIX) {
+                Some(second) => cursor.unfinished_second = Some(second.parse().ok()?),
+                None => cursor.second_before_step = Some(word.strip_prefix(STEP_PREFIX)?.parse().ok()?),
+            }
         }
         Some(cursor)
     }
 }
 
-/// Skips already forwarded lines after a log is reopened. It buffers the lines of at most two seconds.
+/// Skips already forwarded lines after a log is reopened. It buffers the lines of at most two seconds, or
+/// [`MAX_SEARCH_BYTES`] after a clock step.
 #[derive(Debug)]
 pub(crate) struct DuplicateFilter {
     cursor: Cursor,
@@ -172,6 +230,9 @@ pub(crate) struct DuplicateFilter {
     /// line may look like a line.
     expected: i64,
     has_found_last_line: bool,
+    /// When the first line arrived.
+    started_at: Option<Instant>,
+    buffered_bytes: usize,
     /// The lines that are not known to be repeats, or `None` once skipping has finished.
     buffered: Option<Vec<MarkedLine>>,
 }
@@ -181,7 +242,14 @@ impl DuplicateFilter {
         let counts = cursor.line_counts.iter().copied().map(i64::from);
         let expected = if cursor.token.is_empty() { counts.sum() } else { 0 };
         let buffered = (expected > 0).then(Vec::new);
-        Self { cursor: cursor.clone(), expected, has_found_last_line: false, buffered }
+        Self {
+            cursor: cursor.clone(),
+            expected,
+            has_found_last_line: false,
+            started_at: None,
+            buffered_bytes: 0,
+            buffered,
+        }
     }
 
     /// Whether buffered lines are still waiting to be classified as duplicate or new.
@@ -193,19 +261,35 @@ impl DuplicateFilter {
     pub fn push(&mut self, lines: Vec<MarkedLine>) -> Vec<MarkedLine> {
         let Some(buffered) = &mut self.buffered else { return lines };
         let mut lines = lines.into_iter();
+        let has_stepped = self.cursor.second_before_step.is_some();
 
         for (line, mark) in lines.by_ref() {
-            let is_counted = mark.second >= self.cursor.first_counted_second();
+            let is_first = self.started_at.is_none();
+            let started_at = *self.started_at.get_or_insert_with(Instant::now);
+            let is_counted = (self.cursor.first_counted_second()..=self.cursor.second).contains(&mark.second);
             self.expected -= i64::from(is_counted);
             if self.cursor.ends_with(mark) {
                 self.has_found_last_line = true;
+                self.buffered_bytes = 0;
                 buffered.clear();
-            } else if is_counted || self.has_found_last_line {
+            } else if mark.second >= self.cursor.first_counted_second()
+                || self.has_found_last_line
+                || has_stepped
+            {
+                self.buffered_bytes += size_of::<MarkedLine>() + line.text.len();
                 buffered.push((line, mark));
             }
 
-            let has_all_repeats = self.expected < i64::from(self.has_found_last_line);
-            if has_all_repeats || mark.second > self.cursor.second {
+            let has_all_repeats = if self.has_found_last_line {
+                self.expected < 1 || mark.second > self.cursor.second
+            } else {
+                // The first line may be the rest of an older one, whose text begins with any timestamp.
+                (self.expected < 0 && !has_stepped)
+                    || (mark.second > self.cursor.highest_second() && !is_first)
+            };
+            let is_at_limit = has_stepped
+                && (self.buffered_bytes > MAX_SEARCH_BYTES || started_at.elapsed() > MAX_SEARCH_TIME);
+            if has_all_repeats || is_at_limit {
                 return self.finish().into_iter().chain(lines).collect();
             }
         }
@@ -247,6 +331,53 @@ mod tests {
         cursor.advance(line(2, "a").1);
         let lines = vec![line(1, "rest of an older line"), line(2, "a"), line(3, "b")];
         assert_eq!(DuplicateFilter::new(&cursor).push(lines), [line(3, "b")]);
+    }
+
+    fn cursor_after(lines: &[MarkedLine]) -> Cursor {
+        let mut cursor = Cursor::default();
+        lines.iter().for_each(|line| cursor.advance_with_clock(line.1));
+        Cursor::parse(&cursor.encode()).unwrap()
+    }
+
+    #[test]
+    fn each_line_arrives_once_after_the_clock_steps_back() {
+        let seconds = [10, 50, 51, 52, 20, 21, 30, 51, 52, 53, 54, 55];
+        let lines = Vec::from_iter(seconds.iter().zip(0..).map(|(second, n)| line(second * NANOS + n, "a")));
+
+        for count in 1..lines.len() {
+            let cursor = cursor_after(&lines[..count]);
+            assert!(cursor.is_after(&cursor_after(&lines[..count - 1])), "{count}");
+            if count < 5 {
+                continue;
+            }
+            let is_older = |line: &&MarkedLine| line.0.time < cursor.since() * NANOS;
+            let of_kubelet = lines.iter().filter(|line| !is_older(line)).cloned().collect();
+            let of_docker = lines.iter().skip_while(is_older).cloned().collect();
+            for response in [of_kubelet, of_docker] {
+                assert_eq!(DuplicateFilter::new(&cursor).push(response), lines[count..], "{count}");
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn search_for_a_line_that_the_server_has_dropped_ends() {
+        let mut cursor = cursor_after(&[line(900 * NANOS, "a")]);
+        cursor.search_from_start();
+        assert_eq!(Cursor::parse(&cursor.encode()).as_ref(), Some(&cursor));
+
+        let long = line(30 * NANOS, &"b".repeat(MAX_SEARCH_BYTES));
+        assert_eq!(DuplicateFilter::new(&cursor).push(vec![long]).len(), 1);
+
+        let mut duplicates = DuplicateFilter::new(&cursor);
+        assert_eq!(duplicates.push(vec![line(30 * NANOS, "b")]), []);
+        tokio::time::sleep(2 * MAX_SEARCH_TIME).await;
+        assert_eq!(duplicates.push(vec![line(40 * NANOS, "c")]).len(), 2);
+    }
+
+    #[test]
+    fn rest_of_a_line_that_begins_with_a_future_timestamp_is_skipped() {
+        let lines = [line(900 * NANOS, "rest"), line(5 * NANOS, "a"), line(6 * NANOS, "b")];
+        assert_eq!(DuplicateFilter::new(&cursor_after(&lines[1..2])).push(lines.to_vec()), lines[2..]);
     }
 
     #[test]

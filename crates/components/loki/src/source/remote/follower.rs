@@ -191,6 +191,9 @@ impl<L: RemoteLog> Follower<L> {
                     else {
                         continue;
                     };
+                    if watchdog.has_found_clock_step() {
+                        cursor.search_from_start();
+                    }
                     let labels = self.streams.first().map(Labels::to_string);
                     tracing::info!(labels, "reopening stalled log stream");
                     return ReadEnd::Retry(error);
@@ -265,7 +268,8 @@ impl<L: RemoteLog> Follower<L> {
 
         // A part of a list may have no position of its own.
         if batch.streams.is_empty() || batch.token.is_some() {
-            lines.iter().for_each(|(_, mark)| cursor.advance(*mark));
+            let advance = if L::IS_IN_CLOCK_ORDER { Cursor::advance_with_clock } else { Cursor::advance };
+            lines.iter().for_each(|(_, mark)| advance(cursor, *mark));
             cursor.set_unfinished(batch.unfinished_since);
             cursor.token = batch.token.take().unwrap_or_default();
         }

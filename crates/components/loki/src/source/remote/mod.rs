@@ -119,6 +119,10 @@ pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
     /// waiting for an unreachable server, so only a batch clears an earlier error.
     const OPEN_REACHES_SERVER: bool = true;
 
+    /// Whether lines are written in the order of the server's clock, so that an older line means that the
+    /// clock has stepped back.
+    const IS_IN_CLOCK_ORDER: bool = false;
+
     /// An open stream of the log.
     type Open: Send;
 
@@ -152,7 +156,7 @@ pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
     /// Sets the revision of a log that is being followed.
     fn set_revision(&mut self, _revision: &str) {}
 
-    /// The time of the newest line that the stream has yielded or filtered out.
+    /// The time of the last line that the stream has yielded or filtered out.
     fn newest_received_time(_open: &Self::Open) -> Option<i64> {
         None
     }

@@ -28,12 +28,15 @@ pub(super) struct Watchdog {
     interval: Duration,
     /// The time from which the stream was requested.
     since: i64,
+    /// Whether that time is derived from a line, so that the log cannot end before it unless the clock steps.
+    follows_line: bool,
     /// The time of a line that the server has and the stream has not delivered.
     expected: Option<i64>,
     /// The expected line for which the stream was last reopened.
     reopened_for: Option<i64>,
     /// The reopened stream has stalled too, or the server has not responded.
     is_failing: bool,
+    has_found_clock_step: bool,
     lines_since_check: usize,
 }
 
@@ -42,9 +45,11 @@ impl Default for Watchdog {
         Self {
             interval: MIN_INTERVAL,
             since: 0,
+            follows_line: false,
             expected: None,
             reopened_for: None,
             is_failing: false,
+            has_found_clock_step: false,
             lines_since_check: 0,
         }
     }
@@ -54,7 +59,13 @@ impl Watchdog {
     /// Records that a stream was opened at `from`.
     pub fn on_open(&mut self, from: &Cursor) {
         self.since = from.since().saturating_mul(1_000_000_000);
+        self.follows_line = from.newest_second().is_some();
         self.expected = None;
+    }
+
+    /// Whether the last check has failed because the server's last line is older than the requested time.
+    pub fn has_found_clock_step(&self) -> bool {
+        self.has_found_clock_step
     }
 
     /// Records that the stream has delivered lines.
@@ -89,11 +100,20 @@ impl Watchdog {
         received: Option<i64>,
     ) -> Result<(), ClassifiedError> {
         let since = self.since;
-        let is_missing = |time: &i64| *time >= since && received.is_none_or(|received| received < *time);
+        let detects_steps = L::IS_IN_CLOCK_ORDER && self.follows_line;
+        let is_missing = |time: &i64| {
+            if *time >= since {
+                received.is_none_or(|received| received < *time)
+            } else {
+                detects_steps && received != Some(*time)
+            }
+        };
+        self.has_found_clock_step = false;
         if let Some(expected) = self.expected.take() {
             if !is_missing(&expected) {
                 return Ok(());
             }
+            self.has_found_clock_step = expected < since;
             self.is_failing = self.reopened_for.replace(expected).is_some() && received.is_none();
             self.interval = MIN_INTERVAL;
             let message = "the log stream delivers no lines although the server has newer ones; reconnecting";
