@@ -159,6 +159,33 @@ pub(crate) fn find_by_mark(path: &Path, mark: &Mark) -> Option<Generation> {
     candidates.filter_map(|(path, metadata)| open(path, metadata, &log)).find(|file| file.matches(mark))
 }
 
+/// The limits of [`find_nearby`], which keep it at a few milliseconds.
+const MAX_NEARBY_DIRECTORIES: usize = 100;
+const MAX_NEARBY_ENTRIES: usize = 10_000;
+
+/// Finds the file with this mark in a directory inside the log's own, as after a rotation with logrotate's
+/// `olddir`. If the log's directory has been replaced, the directories next to it are searched too.
+pub(crate) fn find_nearby(path: &Path, mark: &Mark) -> Option<Generation> {
+    let log = resolve_links(path);
+    let list = |directory: &Path| fs::read_dir(directory).into_iter().flatten().flatten();
+
+    let is_newer = |file: &Stat| creation_time(file).is_some_and(|created| created > mark.modified);
+    let is_replaced = stat(log.parent()?).is_ok_and(|directory| is_newer(&directory));
+    // Another log can reuse the inode of a deleted file, and begin with the same lines.
+    let is_candidate = |file: &Stat| file.is_file() && !is_newer(file);
+
+    let neighbors =
+        log.ancestors().skip(1).take(1 + usize::from(is_replaced)).flat_map(list).take(MAX_NEARBY_ENTRIES);
+    let directories = neighbors.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
+    let entries = directories.take(MAX_NEARBY_DIRECTORIES).flat_map(|directory| list(&directory.path()));
+
+    entries
+        .take(MAX_NEARBY_ENTRIES)
+        .filter(|entry| entry_ino(entry) == Some(mark.inode))
+        .filter_map(|entry| open(&entry.path(), &stat(entry.path()).ok().filter(is_candidate)?, &log))
+        .find(|file| file.matches(mark))
+}
+
 /// Whether the file of a position is in the directory of `path` under another name.
 pub(crate) fn is_renamed(path: &Path, mark: &Mark) -> bool {
     // The directory entries rule most cases out without opening each file.

@@ -62,7 +62,8 @@ pub(crate) fn recover(
         let mut renamed = None;
         let matched = rotated.locate(mark, index, labels, path).or_else(|| {
             if mark.inode != current_inode {
-                renamed = generations::find_by_mark(log, mark);
+                renamed =
+                    generations::find_by_mark(log, mark).or_else(|| generations::find_nearby(log, mark));
             }
             renamed.as_ref().map(|file| (file, ContentMatch::Same))
         });

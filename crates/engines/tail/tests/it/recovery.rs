@@ -133,3 +133,20 @@ fn rotated_files_are_not_read_without_a_saved_position() {
     read_and_acknowledge(&mut fixture);
     assert_delivered_in_order(&fixture);
 }
+
+#[cfg(unix)]
+#[test]
+fn file_that_was_rotated_into_another_directory_is_read() {
+    let mut fixture = Fixture::new();
+    fixture.write(30);
+    read_and_acknowledge(&mut fixture);
+    fixture.kill();
+
+    fixture.write(30);
+    fixture.rotate_by_rename();
+    fs::create_dir(fixture.file("old")).unwrap();
+    fs::rename(fixture.file("app.log.1"), fixture.file("old/app.log.1")).unwrap();
+    fixture.write(30);
+    read_and_acknowledge(&mut fixture);
+    assert_delivered_in_order(&fixture);
+}
