@@ -35,6 +35,7 @@ const WORKSPACE_CRATES: &[&str] = &[
     "adjtimex",
     "admin",
     "aggregate",
+    "alloy_positions",
     "attribution",
     "byte_reader",
     "chunk_cache",
