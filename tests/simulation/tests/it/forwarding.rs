@@ -143,7 +143,8 @@ fn crash_loses_only_the_open_traces_and_unwritten_edges_of_one_node() {
         assert!(broken.iter().all(|trace| *trace < crashed_at.get()), "{log}\n{crash:?}: {broken:?}");
         assert!((1..max_broken).contains(&broken.len()), "{log}\n{crash:?}: {}", broken.len());
 
-        let min_edges = traces - traces_in(FLUSH_INTERVAL) * 2 / 5;
+        // All requests are on one edge, whose total has one owner.
+        let min_edges = traces - traces_in(FLUSH_INTERVAL);
         assert!((min_edges..traces).contains(&edges), "{log}\n{crash:?}: {edges} of {traces}");
     }
 }
