@@ -230,9 +230,28 @@ fn unwritten_windows_share_one_list_of_their_series() {
     assert!(node.pending_bytes() > 2 * one_list);
     assert!((one_list..one_list + 100).contains(&node.member_list_bytes()));
 
-    for offset in [20_000, 21_000] {
+    for offset in (6000..=21_000).step_by(1000) {
         write_until(&mut node, offset);
     }
     node.tick(START + 26_000);
     assert_eq!(node.member_list_bytes(), 0);
+}
+
+#[test]
+fn late_frame_is_kept_until_the_window_in_which_it_counts_is_written() {
+    let mut node = standalone(&[rule(&["total"])]);
+
+    for second in 0..10 {
+        let now = START + 1000 * second;
+        node.consume(&federating(1, 0..1000, second), now);
+        write_due(&mut node, now);
+    }
+
+    // The node has been paused since the last scrape.
+    for (offset, is_kept) in [(20_000, true), (22_000, false)] {
+        write_until(&mut node, offset);
+        node.tick(START + offset + SETTINGS.delay + 1000);
+        assert_eq!(node.pending_bytes() > 0, is_kept, "{offset}");
+        assert_eq!(node.member_list_bytes() > 0, is_kept, "{offset}");
+    }
 }
