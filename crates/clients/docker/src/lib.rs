@@ -181,7 +181,7 @@ impl Engine {
         };
         let product = Product::of(response.headers());
 
-        // Without frames, the timestamps of Podman's pieces cannot be told from text. Its own API has frames
+        // Without frames, the timestamps of Podman's pieces look like log text. Its own API has frames
         // for a terminal too (`LogsFromContainer` in `pkg/api/handlers/compat/containers_logs.go`).
         if has_terminal && product == Product::Podman {
             drop(response);
