@@ -126,25 +126,33 @@ fn node_without_the_handler_is_left_out_until_it_has_the_block() {
     assert!(outcome.log.contains("a node is left out of the ring"), "{}", outcome.log);
 }
 
+/// Crashes a node, checks the lost traces, and returns the number of requests that the edge lacks.
+fn requests_lost_in(crash: Crash, node: NodeNumber) -> usize {
+    let crashed_at = Cell::new(0);
+    let Outcome { traces, broken, edges, log } = run(crash, async |cluster| {
+        crashed_at.set(cluster.traces().started.load(Ordering::Relaxed));
+        cluster.kill(node).await.unwrap();
+        sleep(2 * TIME_BETWEEN_CHANGES).await;
+        cluster.start(node).await.unwrap();
+    });
+
+    // No trace that starts after the crash is affected. Half of the traces have an error, and the node
+    // owns about a third of them.
+    let max_broken = traces_in(Duration::from_secs(35)) / 2 * 2 / 5;
+    assert!(broken.iter().all(|trace| *trace < crashed_at.get()), "{log}\n{crash:?}: {broken:?}");
+    assert!((1..max_broken).contains(&broken.len()), "{log}\n{crash:?}: {}", broken.len());
+
+    let min_edges = traces - traces_in(FLUSH_INTERVAL);
+    assert!((min_edges..=traces).contains(&edges), "{log}\n{crash:?}: {edges} of {traces}");
+    traces - edges
+}
+
 #[test]
 fn crash_loses_only_the_open_traces_and_unwritten_edges_of_one_node() {
     for crash in [Crash::Process, Crash::Machine] {
-        let crashed_at = Cell::new(0);
-        let Outcome { traces, broken, edges, log } = run(crash, async |cluster| {
-            crashed_at.set(cluster.traces().started.load(Ordering::Relaxed));
-            cluster.kill(NodeNumber(2)).await.unwrap();
-            sleep(2 * TIME_BETWEEN_CHANGES).await;
-            cluster.start(NodeNumber(2)).await.unwrap();
-        });
-
-        // No trace that starts after the crash is affected. Half of the traces have an error, and the node
-        // owns about a third of them.
-        let max_broken = traces_in(Duration::from_secs(35)) / 2 * 2 / 5;
-        assert!(broken.iter().all(|trace| *trace < crashed_at.get()), "{log}\n{crash:?}: {broken:?}");
-        assert!((1..max_broken).contains(&broken.len()), "{log}\n{crash:?}: {}", broken.len());
-
-        // All requests are on one edge, whose total has one owner.
-        let min_edges = traces - traces_in(FLUSH_INTERVAL);
-        assert!((min_edges..traces).contains(&edges), "{log}\n{crash:?}: {edges} of {traces}");
+        // All requests are on one edge, whose total has one owner. On average, a node loses its share.
+        let lost = [1, 2, 3].map(|node| requests_lost_in(crash, NodeNumber(node)));
+        let mean = lost.iter().sum::<usize>() / lost.len();
+        assert!((1..=traces_in(FLUSH_INTERVAL) * 2 / 5).contains(&mean), "{crash:?}: {lost:?}");
     }
 }
