@@ -183,6 +183,16 @@ groups:
           description: '{{ $value }} components of {{ $labels.instance }} ({{ $labels.job }}) have been unhealthy for 15 minutes.'
           runbook_url: docs/operate/alerts.md#unhealthycomponents
 
+      - alert: CollectorComponentFailing
+        expr: group by (cluster, namespace, job, component_path, component_id) (collector_component_failing)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A target, a source or a backend keeps a component from working.
+          description: '{{ $labels.component_id }} in {{ $labels.job }} has been failing for 15 minutes.'
+          runbook_url: docs/operate/alerts.md#collectorcomponentfailing
+
       - alert: SlowComponentEvaluations
         expr: sum by (cluster, namespace, job, component_path, component_id) (rate(alloy_component_evaluation_slow_seconds[10m])) > 0
         for: 15m
@@ -231,65 +241,26 @@ groups:
           runbook_url: docs/operate/alerts.md#collectormemorypressure
 
       - alert: CollectorInputDiscarded
-        # A single malformed item is routine, so the loss must last. Invalid targets are counted only when a job starts or its list changes.
+        # A single malformed item is routine, so the loss must last. Limits on series have alerts of their own. The other counters are about
+        # requests, metadata and targets, and invalid targets are counted only when a job starts or its list changes.
         expr: |
-          group by (cluster, namespace, job, component_id, counter) (
-               label_replace(rate(prometheus_target_scrapes_sample_duplicate_timestamp_total[5m]) > 0, "counter", "prometheus_target_scrapes_sample_duplicate_timestamp_total", "", "")
-            or label_replace(rate(prometheus_target_scrapes_sample_out_of_order_total[5m]) > 0, "counter", "prometheus_target_scrapes_sample_out_of_order_total", "", "")
-            or label_replace(rate(prometheus_target_scrapes_sample_out_of_bounds_total[5m]) > 0, "counter", "prometheus_target_scrapes_sample_out_of_bounds_total", "", "")
-            or label_replace(rate(collector_scrape_samples_invalid_total[5m]) > 0, "counter", "collector_scrape_samples_invalid_total", "", "")
-            or label_replace(rate(collector_scrape_histograms_not_converted_total[5m]) > 0, "counter", "collector_scrape_histograms_not_converted_total", "", "")
-            or label_replace(rate(collector_scrape_exemplars_refused_total[5m]) > 0, "counter", "collector_scrape_exemplars_refused_total", "", "")
-            or label_replace(rate(collector_prometheus_relabel_merged_samples_total[5m]) > 0, "counter", "collector_prometheus_relabel_merged_samples_total", "", "")
-            or label_replace(rate(collector_prometheus_expose_dropped_samples_total[5m]) > 0, "counter", "collector_prometheus_expose_dropped_samples_total", "", "")
+          group by (cluster, namespace, job, component_id, counter, cause) (
+               label_replace(rate(collector_lost_items_total{cause=~"invalid|timestamp|unsupported|processing|memory|decided_early|unread"}[5m]) > 0, "counter", "collector_lost_items_total", "", "")
+            or label_replace(rate(collector_lost_items_total{cause="limit", component_id!~"prometheus.(scrape|operator|limit|aggregate).*"}[5m]) > 0, "counter", "collector_lost_items_total", "", "")
             or label_replace(rate(collector_receive_http_rejected_requests_total[5m]) > 0, "counter", "collector_receive_http_rejected_requests_total", "", "")
-            or label_replace(rate(collector_receive_http_rejected_samples_total[5m]) > 0, "counter", "collector_receive_http_rejected_samples_total", "", "")
-            or label_replace(rate(collector_receive_http_dropped_exemplars_total[5m]) > 0, "counter", "collector_receive_http_dropped_exemplars_total", "", "")
             or label_replace(rate(prometheus_remote_storage_exemplars_dropped_total{reason!="dropped_series"}[5m]) > 0, "counter", "prometheus_remote_storage_exemplars_dropped_total", "", "")
             or label_replace(rate(prometheus_remote_storage_exemplars_failed_total[5m]) > 0, "counter", "prometheus_remote_storage_exemplars_failed_total", "", "")
             or label_replace(rate(prometheus_remote_storage_metadata_failed_total[5m]) > 0, "counter", "prometheus_remote_storage_metadata_failed_total", "", "")
             or label_replace(rate(collector_remote_write_metadata_dropped_total[5m]) > 0, "counter", "collector_remote_write_metadata_dropped_total", "", "")
             or label_replace(rate(collector_source_api_rejected_requests_total[5m]) > 0, "counter", "collector_source_api_rejected_requests_total", "", "")
-            or label_replace(rate(collector_source_api_invalid_entries_total[5m]) > 0, "counter", "collector_source_api_invalid_entries_total", "", "")
-            or label_replace(rate(collector_source_api_unlabelled_entries_total[5m]) > 0, "counter", "collector_source_api_unlabelled_entries_total", "", "")
-            or label_replace(rate(collector_source_cloudflare_oversized_lines_total[5m]) > 0, "counter", "collector_source_cloudflare_oversized_lines_total", "", "")
-            or label_replace(rate(collector_source_gelf_dropped_chunks_total[5m]) > 0, "counter", "collector_source_gelf_dropped_chunks_total", "", "")
-            or label_replace(rate(collector_source_heroku_invalid_messages_total[5m]) > 0, "counter", "collector_source_heroku_invalid_messages_total", "", "")
-            or label_replace(rate(collector_source_kafka_invalid_messages_total[5m]) > 0, "counter", "collector_source_kafka_invalid_messages_total", "", "")
-            or label_replace(rate(collector_source_kafka_unlabeled_messages_total[5m]) > 0, "counter", "collector_source_kafka_unlabeled_messages_total", "", "")
             or label_replace(rate(collector_source_syslog_limit_reached_total{limit="max_message_length"}[5m]) > 0, "counter", "collector_source_syslog_limit_reached_total", "", "")
-            or label_replace(rate(loki_source_awsfirehose_record_errors[5m]) > 0, "counter", "loki_source_awsfirehose_record_errors", "", "")
             or label_replace(rate(loki_source_docker_target_parsing_errors_total[5m]) > 0, "counter", "loki_source_docker_target_parsing_errors_total", "", "")
             or label_replace(rate(loki_source_gcplog_pull_parsing_errors_total[5m]) > 0, "counter", "loki_source_gcplog_pull_parsing_errors_total", "", "")
-            or label_replace(rate(loki_source_gcplog_push_parsing_errors_total[5m]) > 0, "counter", "loki_source_gcplog_push_parsing_errors_total", "", "")
-            or label_replace(rate(loki_source_gelf_target_parsing_errors_total[5m]) > 0, "counter", "loki_source_gelf_target_parsing_errors_total", "", "")
             or label_replace(rate(loki_source_heroku_drain_parsing_errors_total[5m]) > 0, "counter", "loki_source_heroku_drain_parsing_errors_total", "", "")
-            or label_replace(rate(loki_source_journal_target_parsing_errors_total{error!="empty_labels"}[5m]) > 0, "counter", "loki_source_journal_target_parsing_errors_total", "", "")
-            or label_replace(rate(collector_process_limit_reached_total{limit="metrics_series"}[5m]) > 0, "counter", "collector_process_limit_reached_total", "", "")
-            or label_replace(rate(loki_secretfilter_lines_dropped_total[5m]) > 0, "counter", "loki_secretfilter_lines_dropped_total", "", "")
-            or label_replace(rate(collector_receiver_invalid_messages_total[5m]) > 0, "counter", "collector_receiver_invalid_messages_total", "", "")
-            or label_replace(rate(otelcol_receiver_failed_spans_total[5m]) > 0, "counter", "otelcol_receiver_failed_spans_total", "", "")
-            or label_replace(rate(otelcol_receiver_failed_metric_points_total[5m]) > 0, "counter", "otelcol_receiver_failed_metric_points_total", "", "")
-            or label_replace(rate(otelcol_receiver_failed_log_records_total[5m]) > 0, "counter", "otelcol_receiver_failed_log_records_total", "", "")
             or label_replace(rate(otelcol_fluent_parse_failures_total[5m]) > 0, "counter", "otelcol_fluent_parse_failures_total", "", "")
-            or label_replace(rate(otelcol_kafka_receiver_unmarshal_failed_spans_total[5m]) > 0, "counter", "otelcol_kafka_receiver_unmarshal_failed_spans_total", "", "")
-            or label_replace(rate(otelcol_kafka_receiver_unmarshal_failed_metric_points_total[5m]) > 0, "counter", "otelcol_kafka_receiver_unmarshal_failed_metric_points_total", "", "")
-            or label_replace(rate(otelcol_kafka_receiver_unmarshal_failed_log_records_total[5m]) > 0, "counter", "otelcol_kafka_receiver_unmarshal_failed_log_records_total", "", "")
             or label_replace(rate(faro_receiver_rate_limiter_requests_total{allowed="false"}[5m]) > 0, "counter", "faro_receiver_rate_limiter_requests_total", "", "")
-            or label_replace(rate(collector_otelcol_out_of_order_samples_total[5m]) > 0, "counter", "collector_otelcol_out_of_order_samples_total", "", "")
-            or label_replace(rate(otelcol_deltatocumulative_datapoints_total{error!=""}[5m]) > 0, "counter", "otelcol_deltatocumulative_datapoints_total", "", "")
-            or label_replace(rate(otelcol_processor_tail_sampling_sampling_trace_dropped_too_early_total[5m]) > 0, "counter", "otelcol_processor_tail_sampling_sampling_trace_dropped_too_early_total", "", "")
-            or label_replace(rate(otelcol_connector_servicegraph_dropped_spans_total[5m]) > 0, "counter", "otelcol_connector_servicegraph_dropped_spans_total", "", "")
-            or label_replace(rate(collector_otelcol_spanlogs_dropped_lines_total[5m]) > 0, "counter", "collector_otelcol_spanlogs_dropped_lines_total", "", "")
-            or label_replace(rate(collector_exporter_file_ungrouped_resources_total[5m]) > 0, "counter", "collector_exporter_file_ungrouped_resources_total", "", "")
             or label_replace(rate(collector_exporter_syslog_truncated_messages_total[5m]) > 0, "counter", "collector_exporter_syslog_truncated_messages_total", "", "")
             or label_replace(rate(collector_receive_http_rejected_profiles_total[5m]) > 0, "counter", "collector_receive_http_rejected_profiles_total", "", "")
-            or label_replace(rate(collector_receive_http_malformed_profiles_total[5m]) > 0, "counter", "collector_receive_http_malformed_profiles_total", "", "")
-            or label_replace(rate(collector_ebpf_lost_samples_total[5m]) > 0, "counter", "collector_ebpf_lost_samples_total", "", "")
-            or label_replace(rate(collector_refused_samples_total[5m]) > 0, "counter", "collector_refused_samples_total", "", "")
-            or label_replace(rate(collector_refused_entries_total[5m]) > 0, "counter", "collector_refused_entries_total", "", "")
-            or label_replace(rate(collector_refused_otelcol_items_total[5m]) > 0, "counter", "collector_refused_otelcol_items_total", "", "")
-            or label_replace(rate(collector_refused_profiles_total[5m]) > 0, "counter", "collector_refused_profiles_total", "", "")
             or label_replace(increase(prometheus_target_sync_failed_total[30m]) > 0 or (prometheus_target_sync_failed_total > 0 unless prometheus_target_sync_failed_total offset 30m), "counter", "prometheus_target_sync_failed_total", "", "")
           )
         for: 15m
@@ -464,24 +435,17 @@ groups:
           runbook_url: docs/operate/alerts.md#collectorlargesharerejected
 
       - alert: CollectorDataDropped
+        # A series of the account appears with its first loss, which `increase` does not count.
         expr: |
-          sum by (cluster, namespace, job, component_id, remote_name, endpoint, reason) (
-               increase(prometheus_remote_storage_samples_dropped_total{reason!="dropped_series"}[15m]) > 0
-            or increase(loki_write_dropped_entries_total{reason="queue_is_full"}[15m]) > 0
-            or label_replace(increase(collector_queue_disk_full_dropped_total[15m]) > 0, "reason", "disk_full", "", "")
-            or label_replace(increase(collector_queue_corrupt_total[15m]) > 0, "reason", "corrupt", "", "")
-            or label_replace(increase(collector_scrape_samples_refused_total[15m]) > 0, "reason", "queue_is_full", "", "")
-            or label_replace(increase(otelcol_exporter_enqueue_failed_spans_total[15m]) > 0, "reason", "queue_is_full", "", "")
-            or label_replace(increase(otelcol_exporter_enqueue_failed_metric_points_total[15m]) > 0, "reason", "queue_is_full", "", "")
-            or label_replace(increase(otelcol_exporter_enqueue_failed_log_records_total[15m]) > 0, "reason", "queue_is_full", "", "")
-            or increase(prometheus_remote_storage_histograms_dropped_total{reason!="dropped_series"}[15m]) > 0
-            or label_replace(increase(collector_remote_write_refused_samples_total[15m]) > 0, "reason", "queue_is_full", "", "")
+          sum by (cluster, namespace, job, component_id, reason) (
+               label_replace(
+                    increase(collector_lost_items_total{cause=~"queue_full|disk_full|corrupt|stopped|dead_letters_deleted"}[15m]) > 0
+                 or (collector_lost_items_total{cause=~"queue_full|disk_full|corrupt|stopped|dead_letters_deleted"} unless collector_lost_items_total offset 15m),
+                 "reason", "$1", "cause", "(.+)"
+               )
+            or increase(prometheus_remote_storage_samples_dropped_total{reason="too_old"}[15m]) > 0
+            or increase(prometheus_remote_storage_histograms_dropped_total{reason="too_old"}[15m]) > 0
             or label_replace(increase(collector_remote_write_backlog_malformed_total[15m]) > 0, "reason", "corrupt", "", "")
-            or label_replace(increase(collector_component_dropped_total[15m]) > 0, "reason", "not_accepted", "", "")
-            or label_replace(increase(collector_source_syslog_dropped_datagrams_total[15m]) > 0, "reason", "queue_is_full", "", "")
-            or label_replace(increase(collector_source_gelf_dropped_datagrams_total[15m]) > 0, "reason", "queue_is_full", "", "")
-            or label_replace(increase(collector_scrape_dropped_profiles_total[15m]) > 0, "reason", "queue_is_full", "", "")
-            or label_replace(increase(pyroscope_ebpf_pprofs_dropped_total[15m]) > 0, "reason", "queue_is_full", "", "")
           )
         labels:
           severity: critical
@@ -489,6 +453,16 @@ groups:
           summary: Data was dropped before it was sent.
           description: '{{ $labels.component_id }} in {{ $labels.job }} dropped data in the last 15 minutes (reason: {{ $labels.reason }}).'
           runbook_url: docs/operate/alerts.md#collectordatadropped
+
+      - alert: CollectorDeadLettersWaiting
+        expr: sum by (cluster, namespace, job, component_id) (collector_dead_letter_items) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: Rejected data waits for a replay.
+          description: '{{ $value }} items that the backend of {{ $labels.component_id }} in {{ $labels.job }} rejected wait for a replay.'
+          runbook_url: docs/operate/alerts.md#collectordeadletterswaiting
 
       - alert: CollectorDeliveryBehind
         # These gauges can wait in the backlog that they measure, so their newest sample may be old.

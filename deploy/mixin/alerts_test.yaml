@@ -656,72 +656,75 @@ tests:
   - name: CollectorDataDropped
     interval: 1m
     input_series:
-      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",reason="disk_full"}'
+      - series: 'collector_lost_items_total{job="cluster",instance="a",component_id="first",cause="disk_full"}'
+        values: '_x11 5x50'
+      - series: 'collector_lost_items_total{job="cluster",instance="a",component_id="again",cause="stopped"}'
+        values: '_x11 5 9x49'
+      - series: 'collector_lost_items_total{job="cluster",instance="a",component_id="input",cause="invalid"}'
+        values: '_x11 5x50'
+      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="old",reason="too_old"}'
         values: '0x10 5x50'
-      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="prometheus.remote_write.out",remote_name="mimir",reason="dropped_series"}'
-        values: '0x10 5x50'
-      - series: 'loki_write_dropped_entries_total{job="cluster",instance="a",component_id="loki.write.out",reason="queue_is_full"}'
-        values: '0x10 5x50'
-      - series: 'collector_queue_disk_full_dropped_total{job="cluster",instance="a",component_id="loki.write.out"}'
-        values: '0x10 5x50'
-      - series: 'collector_queue_corrupt_total{job="cluster",instance="a",component_id="loki.write.out"}'
-        values: '0x10 5x50'
-      - series: 'collector_scrape_samples_refused_total{job="cluster",instance="a",component_id="prometheus.scrape.x"}'
-        values: '0x10 5x50'
-      - series: 'otelcol_exporter_enqueue_failed_spans_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.spans"}'
-        values: '0x10 5x50'
-      - series: 'otelcol_exporter_enqueue_failed_metric_points_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.metric_points"}'
-        values: '0x10 5x50'
-      - series: 'otelcol_exporter_enqueue_failed_log_records_total{job="cluster",instance="a",component_id="otelcol.exporter.otlp.log_records"}'
+      - series: 'prometheus_remote_storage_samples_dropped_total{job="cluster",instance="a",component_id="filtered",reason="dropped_series"}'
         values: '0x10 5x50'
     alert_rule_test:
       - alertname: CollectorDataDropped
         eval_time: 8m
       - alertname: CollectorDataDropped
-        eval_time: 12m
+        eval_time: 13m
         exp_alerts:
-          - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, remote_name: mimir, reason: disk_full, severity: critical}
+          - exp_labels: {job: cluster, component_id: first, reason: disk_full, severity: critical}
             exp_annotations:
               summary: 'Data was dropped before it was sent.'
-              description: 'prometheus.remote_write.out in cluster dropped data in the last 15 minutes (reason: disk_full).'
+              description: 'first in cluster dropped data in the last 15 minutes (reason: disk_full).'
               runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: loki.write.out, reason: queue_is_full, severity: critical}
+          - exp_labels: {job: cluster, component_id: again, reason: stopped, severity: critical}
             exp_annotations:
               summary: 'Data was dropped before it was sent.'
-              description: 'loki.write.out in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
+              description: 'again in cluster dropped data in the last 15 minutes (reason: stopped).'
               runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: loki.write.out, reason: disk_full, severity: critical}
+          - exp_labels: {job: cluster, component_id: old, reason: too_old, severity: critical}
             exp_annotations:
               summary: 'Data was dropped before it was sent.'
-              description: 'loki.write.out in cluster dropped data in the last 15 minutes (reason: disk_full).'
-              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: loki.write.out, reason: corrupt, severity: critical}
-            exp_annotations:
-              summary: 'Data was dropped before it was sent.'
-              description: 'loki.write.out in cluster dropped data in the last 15 minutes (reason: corrupt).'
-              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: prometheus.scrape.x, reason: queue_is_full, severity: critical}
-            exp_annotations:
-              summary: 'Data was dropped before it was sent.'
-              description: 'prometheus.scrape.x in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
-              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.spans, reason: queue_is_full, severity: critical}
-            exp_annotations:
-              summary: 'Data was dropped before it was sent.'
-              description: 'otelcol.exporter.otlp.spans in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
-              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.metric_points, reason: queue_is_full, severity: critical}
-            exp_annotations:
-              summary: 'Data was dropped before it was sent.'
-              description: 'otelcol.exporter.otlp.metric_points in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
-              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.log_records, reason: queue_is_full, severity: critical}
-            exp_annotations:
-              summary: 'Data was dropped before it was sent.'
-              description: 'otelcol.exporter.otlp.log_records in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
+              description: 'old in cluster dropped data in the last 15 minutes (reason: too_old).'
               runbook_url: 'docs/operate/alerts.md#collectordatadropped'
       - alertname: CollectorDataDropped
         eval_time: 30m
+  - name: CollectorDeadLettersWaiting
+    interval: 1m
+    input_series:
+      - series: 'collector_dead_letter_items{job="cluster",instance="a",component_id="out"}'
+        values: '7x70 0x9'
+    alert_rule_test:
+      - alertname: CollectorDeadLettersWaiting
+        eval_time: 50m
+      - alertname: CollectorDeadLettersWaiting
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: out, severity: warning}
+            exp_annotations:
+              summary: 'Rejected data waits for a replay.'
+              description: '7 items that the backend of out in cluster rejected wait for a replay.'
+              runbook_url: 'docs/operate/alerts.md#collectordeadletterswaiting'
+      - alertname: CollectorDeadLettersWaiting
+        eval_time: 75m
+  - name: CollectorComponentFailing
+    interval: 1m
+    input_series:
+      - series: 'collector_component_failing{job="cluster",instance="a",component_id="out"}'
+        values: '1x20 stale'
+    alert_rule_test:
+      - alertname: CollectorComponentFailing
+        eval_time: 13m
+      - alertname: CollectorComponentFailing
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: out, severity: warning}
+            exp_annotations:
+              summary: 'A target, a source or a backend keeps a component from working.'
+              description: 'out in cluster has been failing for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectorcomponentfailing'
+      - alertname: CollectorComponentFailing
+        eval_time: 22m
   - name: CollectorDeliveryBehind
     interval: 1m
     input_series:
@@ -902,18 +905,16 @@ tests:
   - name: CollectorInputDiscarded
     interval: 1m
     input_series:
-      - series: 'collector_scrape_samples_invalid_total{job="cluster",instance="a",component_id="prometheus.scrape.x"}'
+      - series: 'collector_lost_items_total{job="cluster",instance="a",component_id="prometheus.scrape.x",cause="invalid"}'
         values: '0+5x60'
-      - series: 'prometheus_target_scrapes_sample_out_of_order_total{job="cluster",instance="a",component_id="prometheus.scrape.x"}'
+      - series: 'collector_lost_items_total{job="cluster",instance="a",component_id="prometheus.scrape.x",cause="timestamp"}'
         values: '0x8 500x52'
+      - series: 'collector_lost_items_total{job="cluster",instance="a",component_id="prometheus.limit.x",cause="limit"}'
+        values: '0+5x60'
+      - series: 'collector_lost_items_total{job="cluster",instance="a",component_id="loki.process.x",cause="limit"}'
+        values: '0+5x60'
       - series: 'prometheus_target_sync_failed_total{job="cluster",instance="a",component_id="prometheus.scrape.x",scrape_job="static"}'
         values: '1x60'
-      - series: 'collector_source_api_invalid_entries_total{job="cluster",instance="a",component_id="loki.source.api.x",reason="labels"}'
-        values: '0+5x60'
-      - series: 'collector_source_api_invalid_entries_total{job="cluster",instance="a",component_id="loki.source.api.x",reason="timestamp"}'
-        values: '0+5x60'
-      - series: 'otelcol_deltatocumulative_datapoints_total{job="cluster",instance="a",component_id="accepted"}'
-        values: '0+5x60'
       - series: 'prometheus_remote_storage_exemplars_dropped_total{job="cluster",instance="a",component_id="filtered",reason="dropped_series"}'
         values: '0+5x60'
     alert_rule_test:
@@ -922,42 +923,21 @@ tests:
       - alertname: CollectorInputDiscarded
         eval_time: 20m
         exp_alerts:
-          - exp_labels: {job: cluster, component_id: prometheus.scrape.x, counter: collector_scrape_samples_invalid_total, severity: warning}
+          - exp_labels: {job: cluster, component_id: prometheus.scrape.x, counter: collector_lost_items_total, cause: invalid, severity: warning}
             exp_annotations:
               summary: 'A component keeps discarding a part of its input.'
-              description: 'prometheus.scrape.x in cluster has been discarding input for 15 minutes. See collector_scrape_samples_invalid_total.'
+              description: 'prometheus.scrape.x in cluster has been discarding input for 15 minutes. See collector_lost_items_total.'
+              runbook_url: 'docs/operate/alerts.md#collectorinputdiscarded'
+          - exp_labels: {job: cluster, component_id: loki.process.x, counter: collector_lost_items_total, cause: limit, severity: warning}
+            exp_annotations:
+              summary: 'A component keeps discarding a part of its input.'
+              description: 'loki.process.x in cluster has been discarding input for 15 minutes. See collector_lost_items_total.'
               runbook_url: 'docs/operate/alerts.md#collectorinputdiscarded'
           - exp_labels: {job: cluster, component_id: prometheus.scrape.x, counter: prometheus_target_sync_failed_total, severity: warning}
             exp_annotations:
               summary: 'A component keeps discarding a part of its input.'
               description: 'prometheus.scrape.x in cluster has been discarding input for 15 minutes. See prometheus_target_sync_failed_total.'
               runbook_url: 'docs/operate/alerts.md#collectorinputdiscarded'
-          - exp_labels: {job: cluster, component_id: loki.source.api.x, counter: collector_source_api_invalid_entries_total, severity: warning}
-            exp_annotations:
-              summary: 'A component keeps discarding a part of its input.'
-              description: 'loki.source.api.x in cluster has been discarding input for 15 minutes. See collector_source_api_invalid_entries_total.'
-              runbook_url: 'docs/operate/alerts.md#collectorinputdiscarded'
-  - name: CollectorDataDropped before a queue
-    interval: 1m
-    input_series:
-      - series: 'collector_component_dropped_total{job="cluster",instance="a",component_id="loki.write.out"}'
-        values: '0x10 5x50'
-      - series: 'collector_source_syslog_dropped_datagrams_total{job="cluster",instance="a",component_id="loki.source.syslog.in"}'
-        values: '0x10 5x50'
-    alert_rule_test:
-      - alertname: CollectorDataDropped
-        eval_time: 12m
-        exp_alerts:
-          - exp_labels: {job: cluster, component_id: loki.write.out, reason: not_accepted, severity: critical}
-            exp_annotations:
-              summary: 'Data was dropped before it was sent.'
-              description: 'loki.write.out in cluster dropped data in the last 15 minutes (reason: not_accepted).'
-              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
-          - exp_labels: {job: cluster, component_id: loki.source.syslog.in, reason: queue_is_full, severity: critical}
-            exp_annotations:
-              summary: 'Data was dropped before it was sent.'
-              description: 'loki.source.syslog.in in cluster dropped data in the last 15 minutes (reason: queue_is_full).'
-              runbook_url: 'docs/operate/alerts.md#collectordatadropped'
   - name: CollectorOtlpRefused
     interval: 1m
     input_series:

@@ -3,19 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use prometheus::proto::MetricFamily;
 use runtime::Controller;
 use scrape::TargetRegistry;
 
-/// The metrics that become positive after an endpoint's first successful delivery, each with the label that
-/// identifies the destination.
-const DELIVERY_METRICS: [(&str, &str); 5] = [
-    ("prometheus_remote_storage_queue_highest_sent_timestamp_seconds", "url"),
-    ("loki_write_sent_entries_total", "host"),
-    ("otelcol_exporter_sent_spans_total", "url"),
-    ("otelcol_exporter_sent_metric_points_total", "url"),
-    ("otelcol_exporter_sent_log_records_total", "url"),
-];
 /// The initial polling interval, and the number of polls before it slows down. A destination that has been
 /// unavailable for minutes may stay so for days.
 const FAST_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,7 +15,11 @@ const SLOW_POLL_INTERVAL: Duration = Duration::from_secs(15);
 /// Waits for the first delivery and logs it.
 pub async fn log_first_delivery(controller: Controller, targets: TargetRegistry) {
     for attempt in 0u32.. {
-        let (receivers, has_samples) = receivers(&controller.gather_receivers());
+        let mut endpoints = controller.endpoints();
+        endpoints.retain(|(_, report)| report.delivered > 0);
+        let has_samples = endpoints.iter().any(|(_, report)| report.items == self_metrics::items::SAMPLES);
+        let receivers: BTreeSet<String> =
+            endpoints.iter().filter_map(|(_, report)| host_and_port(&report.url)).collect();
         if !receivers.is_empty() {
             let targets = if has_samples { targets.counts().0 } else { 0 };
             return tracing::info!("{}", describe(targets, &receivers));
@@ -33,24 +27,6 @@ pub async fn log_first_delivery(controller: Controller, targets: TargetRegistry)
         let interval = if attempt < FAST_POLL_COUNT { FAST_POLL_INTERVAL } else { SLOW_POLL_INTERVAL };
         tokio::time::sleep(interval).await;
     }
-}
-
-/// Returns the host and port of each destination with a successful delivery, and whether any received
-/// samples.
-fn receivers(families: &[MetricFamily]) -> (BTreeSet<String>, bool) {
-    let (mut receivers, mut has_samples) = (BTreeSet::new(), false);
-    for (name, label) in DELIVERY_METRICS {
-        let metrics =
-            families.iter().filter(|family| family.name() == name).flat_map(MetricFamily::get_metric);
-        let delivered =
-            metrics.filter(|metric| metric.get_gauge().get_value() + metric.get_counter().get_value() > 0.0);
-        let labels =
-            delivered.filter_map(|metric| metric.get_label().iter().find(|pair| pair.name() == label));
-        let before = receivers.len();
-        receivers.extend(labels.filter_map(|label| host_and_port(label.value())));
-        has_samples |= name == DELIVERY_METRICS[0].0 && receivers.len() > before;
-    }
-    (receivers, has_samples)
 }
 
 /// Extracts the host and port from a URL or a bare host. Returns `None` for other text, which may contain a
@@ -74,22 +50,16 @@ fn describe(targets: usize, receivers: &BTreeSet<String>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use prometheus::core::Collector as _;
-    use prometheus::{GaugeVec, Opts};
 
     #[test]
-    fn lists_destinations_after_first_delivery_without_secrets() {
-        let gauge = GaugeVec::new(Opts::new(DELIVERY_METRICS[0].0, "…"), &["remote_name", "url"]).unwrap();
-        gauge.with_label_values(&["a", "http://127.0.0.1:9090/api/v1/write"]).set(1.7e9);
-        gauge.with_label_values(&["b", "https://user:hunter2@mimir.example/push"]).set(1.7e9);
-        gauge.with_label_values(&["c", "http://silent:9090/"]).set(0.0);
-        gauge.with_label_values(&["d", "http://user:hunter2@bad host/"]).set(1.7e9);
-        let (receivers, has_samples) = receivers(&gauge.collect());
-        assert!(has_samples);
-        let lines = prometheus::IntCounterVec::new(Opts::new(DELIVERY_METRICS[1].0, "…"), &["host"]).unwrap();
-        lines.with_label_values(&["loki:3100"]).inc();
-        lines.with_label_values(&["silent:3100"]).inc_by(0);
-        assert_eq!(super::receivers(&lines.collect()), (["loki:3100".to_owned()].into(), false));
+    fn lists_destinations_without_secrets() {
+        let urls = [
+            "http://127.0.0.1:9090/api/v1/write",
+            "https://user:hunter2@mimir.example/push",
+            "http://user:hunter2@bad host/",
+        ];
+        let receivers = urls.into_iter().filter_map(host_and_port).collect();
+
         assert_eq!(
             describe(1, &receivers),
             "scraping 1 target, sending to 127.0.0.1:9090, mimir.example:443"

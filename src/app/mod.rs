@@ -165,17 +165,18 @@ impl App {
         metrics.registry().register(Box::new(LoadMetric::new(node.clone())?))?;
         let phase = Phase::default();
         let reloader = Reloader::new(controller.clone(), &self.options.config);
+        let name: Arc<str> = clustering::node_name(&self.options.flags.cluster).into();
         let api = Api {
             controller: controller.clone(),
             registrations: registry::all().into(),
-            name: clustering::node_name(&self.options.flags.cluster).into(),
+            name: name.clone(),
             reloader: reloader.clone(),
             logging: self.logging.clone(),
             cluster: cluster.clone(),
             targets,
             inspection,
             rates: Rates::default(),
-            flows: Flows::default(),
+            flows: Flows::new(name),
             dead_ends: admin::DeadEnds::default(),
             duplicates: admin::DuplicateScrapes::default(),
             history: admin::History::default(),
@@ -189,6 +190,7 @@ impl App {
             support_bundle_enabled: !flags.disable_support_bundle,
             data_runtime: self.data.clone(),
         };
+        admin::restore_records(&api, &flags.storage_path);
         self.data.spawn(api.rates.clone().run(controller.clone()));
         self.data.spawn(api.flows.clone().run(controller.clone()));
         self.data.spawn(api.dead_ends.clone().run(controller.clone(), api.targets.clone()));
@@ -251,7 +253,7 @@ impl App {
         };
         phase.set_leaving();
         tokio::select! {
-            () = self.shut_down(&controller, cluster.as_ref()) => {}
+            () = self.shut_down(&api) => {}
             // Unsent data is on disk, except for the last half second.
             () = signals.second_exit() => tracing::warn!("received a second exit signal; stopping immediately"),
         }
@@ -327,7 +329,7 @@ impl App {
         ExitCode::SUCCESS
     }
 
-    async fn shut_down(&self, controller: &Controller, cluster: Option<&cluster::Cluster>) {
+    async fn shut_down(&self, api: &Api) {
         let flags = &self.options.flags;
         let shutdown = Shutdown {
             grace_period: flags.grace_period,
@@ -337,8 +339,10 @@ impl App {
         let flush_telemetry = || {
             self.spans.flush();
             self.logging.flush_forwarded();
+            api.flows.end_step_now(&api.controller);
         };
-        shutdown.run(controller, cluster, flush_telemetry).await;
+        let hand_over_records = admin::hand_over_records(api, &flags.storage_path);
+        shutdown.run(&api.controller, api.cluster.as_ref(), flush_telemetry, hand_over_records).await;
     }
 
     fn controller(

@@ -509,7 +509,7 @@ async fn secrets_never_appear_in_logs_or_responses() {
                   http_headers = { \"X-Key\" = [\"canary-header\"] }\n\t\theaders = { \"X-Api-Key\" = \"canary-key\" }\n\t\tqueue_config {\n\t\t\tbatch_send_deadline = \"100ms\"\n\t\t}\n\t}\n}\n";
     let running = RunningCollector::start(dir.path(), config).await;
     wait_until("both components fail", Duration::from_secs(20), || async {
-        running.get("/-/healthy").await.1.contains("prometheus.remote_write.w")
+        running.get("/api/v1/problems").await.1.contains("prometheus.remote_write.w")
     })
     .await;
     let mut all_output = running.log();

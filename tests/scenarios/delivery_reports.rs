@@ -113,7 +113,10 @@ async fn dropped_histograms_and_partial_rejections_are_logged() {
     wait_for_log_line(&process, &["rejected part of a request", "lost=2 "]).await;
 
     wait_until("the problem is a rejection, not a failure", TIMEOUT, async || {
-        get(&format!("http://{api}/api/v1/problems")).await.1.contains("A receiver rejects data")
+        get(&format!("http://{api}/api/v1/problems"))
+            .await
+            .1
+            .contains("lost because the backend rejected them")
     })
     .await;
 }

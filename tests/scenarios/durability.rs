@@ -162,7 +162,7 @@ async fn full_disk_falls_back_to_memory_and_recovers() {
         let filler_file = pipeline.fill_disk();
         pipeline.receiver.faults().fail(UNAVAILABLE, FaultDuration::UntilHealed);
         wait_until("the component reports a full disk", TIMEOUT, || async {
-            pipeline.get("/-/healthy").await.1.contains("No space left")
+            pipeline.get("/api/v1/problems").await.1.contains("No space left")
                 || pipeline.log().contains("No space left")
         })
         .await;

@@ -41,6 +41,61 @@ const USER_FILTERS: &[&str] = &[
     "pyroscope_relabel_profiles_dropped",
 ];
 
+/// Counters whose items the account has as lost, so that `collector_lost_items_total` includes them.
+const IN_ACCOUNT: &[&str] = &[
+    "collector_component_dropped_total",
+    "collector_ebpf_lost_samples_total",
+    "collector_exporter_file_ungrouped_resources_total",
+    "collector_otelcol_out_of_order_samples_total",
+    "collector_otelcol_spanlogs_dropped_lines_total",
+    "collector_process_limit_reached_total",
+    "collector_prometheus_expose_dropped_samples_total",
+    "collector_prometheus_relabel_merged_samples_total",
+    "collector_queue_corrupt_total",
+    "collector_queue_disk_full_dropped_total",
+    "collector_receive_http_dropped_exemplars_total",
+    "collector_receive_http_malformed_profiles_total",
+    "collector_receive_http_rejected_samples_total",
+    "collector_receiver_invalid_messages_total",
+    "collector_refused_entries_total",
+    "collector_refused_otelcol_items_total",
+    "collector_refused_profiles_total",
+    "collector_refused_samples_total",
+    "collector_remote_write_refused_samples_total",
+    "collector_scrape_dropped_profiles_total",
+    "collector_scrape_exemplars_refused_total",
+    "collector_scrape_histograms_not_converted_total",
+    "collector_scrape_samples_invalid_total",
+    "collector_scrape_samples_refused_total",
+    "collector_source_api_invalid_entries_total",
+    "collector_source_api_unlabelled_entries_total",
+    "collector_source_cloudflare_oversized_lines_total",
+    "collector_source_gelf_dropped_chunks_total",
+    "collector_source_gelf_dropped_datagrams_total",
+    "collector_source_heroku_invalid_messages_total",
+    "collector_source_kafka_invalid_messages_total",
+    "collector_source_kafka_unlabeled_messages_total",
+    "collector_source_syslog_dropped_datagrams_total",
+    "loki_secretfilter_lines_dropped_total",
+    "loki_source_awsfirehose_record_errors",
+    "loki_source_gcplog_push_parsing_errors_total",
+    "loki_source_gelf_target_parsing_errors_total",
+    "loki_source_journal_target_parsing_errors_total",
+    "otelcol_connector_servicegraph_dropped_spans_total",
+    "otelcol_deltatocumulative_datapoints_total",
+    "otelcol_exporter_enqueue_failed_log_records_total",
+    "otelcol_exporter_enqueue_failed_metric_points_total",
+    "otelcol_exporter_enqueue_failed_spans_total",
+    "otelcol_kafka_receiver_unmarshal_failed_log_records_total",
+    "otelcol_kafka_receiver_unmarshal_failed_metric_points_total",
+    "otelcol_kafka_receiver_unmarshal_failed_spans_total",
+    "otelcol_processor_tail_sampling_sampling_trace_dropped_too_early_total",
+    "prometheus_target_scrapes_sample_duplicate_timestamp_total",
+    "prometheus_target_scrapes_sample_out_of_bounds_total",
+    "prometheus_target_scrapes_sample_out_of_order_total",
+    "pyroscope_ebpf_pprofs_dropped_total",
+];
+
 /// Counters whose events another counter includes, which an alert must read.
 const COUNTED_ELSEWHERE: &[(&str, &str)] = &[
     ("collector_dead_letter_dropped_total", "prometheus_remote_storage_samples_failed_total"),
@@ -79,6 +134,9 @@ const NO_LOSS: &[(&str, &str)] = &[
     ("loki_process_cri_partial_lines_flushed_total", "the parts are forwarded"),
     ("loki_secretfilter_lines_timed_out_total", "the lines that are dropped have their own counter"),
     ("loki_source_syslog_parsing_errors_total", "the messages are forwarded unchanged"),
+    ("otelcol_receiver_failed_log_records_total", "it exists for dashboards, and stays zero"),
+    ("otelcol_receiver_failed_metric_points_total", "it exists for dashboards, and stays zero"),
+    ("otelcol_receiver_failed_spans_total", "it exists for dashboards, and stays zero"),
     ("prometheus_target_scrape_pool_reloads_failed_total", "the job keeps its previous settings"),
     ("prometheus_target_scrapes_exemplar_out_of_order_total", "the series has sent a newer exemplar"),
 ];
@@ -160,7 +218,7 @@ fn alerted_metrics() -> BTreeSet<String> {
 fn exempted_counters() -> BTreeSet<&'static str> {
     let explained = COUNTED_ELSEWHERE.iter().chain(NO_LOSS).map(|(name, _)| *name);
 
-    USER_FILTERS.iter().copied().chain(explained).collect()
+    USER_FILTERS.iter().chain(IN_ACCOUNT).copied().chain(explained).collect()
 }
 
 #[test]
@@ -188,6 +246,9 @@ fn exemptions_are_current() {
         assert!(!alerted.contains(name), "{name} has an alert and needs no exemption");
     }
     for (name, other) in COUNTED_ELSEWHERE {
-        assert!(alerted.contains(*other), "no alert reads {other}, which includes {name}");
+        assert!(
+            alerted.contains(*other) || IN_ACCOUNT.contains(other),
+            "no alert reads {other}, which includes {name}"
+        );
     }
 }

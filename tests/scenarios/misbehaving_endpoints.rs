@@ -107,14 +107,14 @@ async fn misbehaving_receivers_are_reported_and_block_no_other_endpoint() {
         pipeline.wait_for_samples().await;
         for (server, name) in &hostile {
             wait_until(&format!("{name} is reported in health and metrics"), TIMEOUT, || async {
-                let (status, health) = pipeline.get("/-/healthy").await;
+                let (status, health) = pipeline.get("/api/v1/problems").await;
                 let metrics = pipeline.metrics().await;
                 let is_counted = metrics.lines().any(|line| {
                     let counter = line.starts_with("prometheus_remote_storage_samples_failed_total")
                         || line.starts_with("prometheus_remote_storage_samples_retried_total");
                     counter && line.contains(&format!("remote_name=\"{name}\"")) && !line.ends_with(" 0")
                 });
-                status == 500 && health.contains("prometheus.remote_write.probe") && is_counted
+                status == 200 && health.contains("prometheus.remote_write.probe") && is_counted
             })
             .await;
             assert!(pipeline.log().contains(&server.address.to_string()), "{}", pipeline.log());

@@ -22,7 +22,6 @@ use tokio::process::Command;
 
 const LIMIT_REASON: &str = "only nodes with prometheus.limit have series budgets";
 const PROFILES_REASON: &str = "only nodes with pyroscope components have profiles";
-const DATAGRAMS_REASON: &str = "only syslog and GELF sources receive datagrams";
 const KAFKA_REASON: &str = "only a Kafka source that reaches a broker has partitions";
 
 /// Metrics that the mixin uses but a healthy cluster does not expose, each with the reason.
@@ -37,17 +36,15 @@ const CONDITIONAL_METRICS: &[(&str, &str)] = &[
         "collector_cluster_certificate_not_after_timestamp_seconds",
         "only nodes with --cluster.enable-tls have certificates",
     ),
+    ("collector_component_failing", "a component has to fail"),
+    ("collector_lost_items_total", "items have to be lost"),
     ("collector_endpoint_rejected_ratio", "a receiver has to reject a large share of the data"),
     ("collector_operator_broken_monitors", "only nodes with a prometheus.operator component have monitors"),
     ("collector_prometheus_limit_dropped_samples_total", LIMIT_REASON),
     ("collector_prometheus_limit_excess_series", LIMIT_REASON),
     ("collector_prometheus_limit_max_series", LIMIT_REASON),
     ("collector_prometheus_limit_series", LIMIT_REASON),
-    ("collector_scrape_dropped_profiles_total", PROFILES_REASON),
-    ("pyroscope_ebpf_pprofs_dropped_total", PROFILES_REASON),
     ("pyroscope_write_dropped_profiles_total", PROFILES_REASON),
-    ("collector_source_gelf_dropped_datagrams_total", DATAGRAMS_REASON),
-    ("collector_source_syslog_dropped_datagrams_total", DATAGRAMS_REASON),
     ("collector_source_kafka_lag_messages", KAFKA_REASON),
     ("collector_source_kafka_skipped_messages_total", KAFKA_REASON),
 ];

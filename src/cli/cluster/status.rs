@@ -26,6 +26,7 @@ const BARS: [char; 8] = ['_', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 #[derive(Args)]
 #[command(
     after_help = "The exit code is 1 if there is a problem or a member of the cluster does not respond, and 0 otherwise.\n\
+        Dead letters are a problem, and so is any loss in the last 30 minutes.\n\
                   Once the cluster has removed a failed node, it is listed as lost and no longer affects the exit code."
 )]
 pub struct Status {
@@ -113,13 +114,18 @@ fn row(flow: &SignalFlow, step_seconds: u64) -> [String; 8] {
         seconds => model::duration::format(Duration::from_secs(seconds)),
     };
 
+    let pending = match flow.dead_letters {
+        0 => flow.pending.to_string(),
+        letters => format!("{} and {letters} to replay", flow.pending),
+    };
+
     [
         name,
         format_rate(flow.input_per_second),
         format_rate(flow.output_per_second),
         flow.dropped.to_string(),
         lost,
-        flow.pending.to_string(),
+        pending,
         age,
         plot(&flow.history),
     ]

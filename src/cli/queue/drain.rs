@@ -6,7 +6,6 @@
 
 use std::fs;
 use std::path::Path;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,10 +13,10 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use clap::Args;
 use component::Services;
 use delivery::Inspection;
-use prometheus::proto::{Metric, MetricFamily};
 use runtime::{Controller, Options, Source};
+use self_metrics::{Fate, LossCause};
 use serde_json::json;
-use syntax::{Stability, Statement};
+use syntax::Stability;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};
 
@@ -32,25 +31,12 @@ use crate::shutdown::Signals;
 
 /// The shortest interval between two progress checks.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// Longer than the interval at which a writer reports its endpoints.
+const REPORT_DELAY: Duration = Duration::from_millis(1200);
 /// Longer than the writer's own shutdown deadline, so that it always saves its acknowledgements.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 /// The file in which a writer records a hash of the URL that the queue belongs to.
 const RECEIVER_FILE: &str = "receiver";
-/// The counters of items that a writer removes from its queue without having delivered them.
-const REJECTED_COUNTERS: [&str; 9] = [
-    "prometheus_remote_storage_samples_failed_total",
-    "prometheus_remote_storage_samples_dropped_total",
-    "prometheus_remote_storage_histograms_failed_total",
-    "prometheus_remote_storage_histograms_dropped_total",
-    "loki_write_dropped_entries_total",
-    "otelcol_exporter_send_failed_spans_total",
-    "otelcol_exporter_send_failed_metric_points_total",
-    "otelcol_exporter_send_failed_log_records_total",
-    "pyroscope_write_dropped_profiles_total",
-];
-/// The counters of items in partial writes that the receiver neither confirmed nor rejected.
-const UNCONFIRMED_COUNTERS: [&str; 2] =
-    ["collector_remote_write_unconfirmed_samples_total", "collector_queue_unconfirmed_total"];
 
 #[derive(Args)]
 pub struct Drain {
@@ -71,6 +57,8 @@ pub struct Drain {
 struct Progress {
     rejected: u64,
     unconfirmed: u64,
+    /// The most items that have waited for a replay. They count as rejected.
+    dead_letters: u64,
     /// The writer's most recent error.
     last_error: Option<String>,
     /// Set if the writer was stopped before the queue was empty.
@@ -113,7 +101,7 @@ impl Drain {
         if let Some(problem) = after.problems.iter().find(|problem| problem.is_io_error()) {
             bail!("cannot count the remaining items: {}: {}", problem.file.display(), problem.cause);
         }
-        let Progress { rejected, unconfirmed, last_error, stopped_by } = progress;
+        let Progress { rejected, unconfirmed, last_error, stopped_by, .. } = progress;
 
         // The writers count unconfirmed items as failed too.
         let rejected = rejected.saturating_sub(unconfirmed);
@@ -183,11 +171,12 @@ impl Drain {
         let controller = start_writer(queue, config.text, storage).await?;
         let started = Instant::now();
         let mut progress = Progress::default();
+        let account = controller.account(&config.id).unwrap_or_default();
         loop {
             let check_started = Instant::now();
             // A single check can miss records that move to a partition while it reads.
             let is_empty = queue.is_empty() && queue.is_empty();
-            progress.observe(&controller, &config.id).await;
+            progress.observe(&controller, &account);
             let time_left = self.timeout.checked_sub(started.elapsed());
             if is_empty {
                 break;
@@ -205,15 +194,14 @@ impl Drain {
                 }
             }
         }
-        // The writer keeps sending while it shuts down, and then unregisters its metrics.
-        let mut shutdown = pin!(controller.shutdown(SHUTDOWN_TIMEOUT));
-        loop {
-            progress.read_counters(&controller);
-            tokio::select! {
-                _ = &mut shutdown => return Ok(progress),
-                () = sleep(Duration::from_millis(5)) => {}
-            }
+        // The writer's next report has its last errors, and it keeps sending while it shuts down.
+        if progress.stopped_by.is_none() {
+            sleep(REPORT_DELAY).await;
         }
+        progress.observe(&controller, &account);
+        controller.shutdown(SHUTDOWN_TIMEOUT).await;
+        progress.observe(&controller, &account);
+        Ok(progress)
     }
 }
 
@@ -261,41 +249,24 @@ async fn start_writer(queue: &DiskQueue, config: String, storage: &Path) -> Resu
 }
 
 impl Progress {
-    async fn observe(&mut self, controller: &Controller, id: &str) {
-        self.read_counters(controller);
-
-        let Some(component) = controller.component(id).await else { return };
-        if let Some(error) = endpoint_error(&component.debug_info) {
-            self.last_error = Some(error.to_owned());
+    /// Reads the state of the writer, which keeps its `account` after it has stopped.
+    fn observe(&mut self, controller: &Controller, account: &self_metrics::Account) {
+        let endpoints = controller.endpoints();
+        if let Some(error) = endpoints.iter().find_map(|(_, report)| {
+            report
+                .failure
+                .as_ref()
+                .map(|(_, error)| error)
+                .or(report.last_rejection.as_ref().map(|(_, error)| error))
+        }) {
+            self.last_error = Some(error.message.clone());
         }
-    }
 
-    fn read_counters(&mut self, controller: &Controller) {
         // Corrupt records are reported separately and are not among the counted items.
-        let is_corrupt = |metric: &Metric| {
-            metric.get_label().iter().any(|label| label.name() == "reason" && label.value() == "corrupt")
-        };
-        let families = controller.gather_receivers();
-        let sum = |names: &[&str]| {
-            let counters = families.iter().filter(|family| names.contains(&family.name()));
-            let metrics = counters.flat_map(MetricFamily::get_metric).filter(|metric| !is_corrupt(metric));
-            metrics.map(|metric| metric.get_counter().get_value()).sum::<f64>() as u64
-        };
-        self.rejected = self.rejected.max(sum(&REJECTED_COUNTERS));
-        self.unconfirmed = self.unconfirmed.max(sum(&UNCONFIRMED_COUNTERS));
+        let is_removed = |fate| !matches!(fate, Fate::Delivered | Fate::Lost(LossCause::Corrupt));
+        let dead_letters = endpoints.iter().map(|(_, report)| report.dead_letters).sum();
+        self.dead_letters = self.dead_letters.max(dead_letters);
+        self.rejected = account.sum(|entry| is_removed(entry.fate)) + self.dead_letters;
+        self.unconfirmed = account.sum(|entry| entry.fate == Fate::Lost(LossCause::Unconfirmed));
     }
-}
-
-/// The first nonempty `error` attribute of the `endpoint` blocks in a writer's debug information.
-fn endpoint_error(debug_info: &[Statement]) -> Option<&str> {
-    let endpoints = debug_info.iter().filter_map(|statement| match statement {
-        Statement::Block { body, .. } => Some(body),
-        Statement::Attribute { .. } => None,
-    });
-
-    let mut errors = endpoints.flatten().filter_map(|statement| match statement {
-        Statement::Attribute { name, value } if name == "error" => value.as_str(),
-        _ => None,
-    });
-    errors.find(|error| !error.is_empty())
 }

@@ -78,7 +78,7 @@ const CASES: &[(&str, &str)] = &[
     ("order", "rejected samples…out of order"),
     ("series_limit latency", "Not sent…series_limit…Raise the limit"),
     ("budget latency", "Not sent: prometheus.limit.budget drops the series"),
-    ("native latency", "Not sent…send_native_histograms"),
+    ("native latency", "Not sent…protobuf_message"),
     ("summed orders_total", "turns orders_total into orders_total:without_path_total"),
     ("summed orders_total:without_path_total", "Sent:…Query the aggregate"),
     ("unconnected", "forward_to of prometheus.scrape.unconnected is empty"),

@@ -1,5 +1,6 @@
 //! `collector explain`, the target pages and the history, on real clusters.
 
+mod account;
 mod causes;
 mod items;
 mod judged;

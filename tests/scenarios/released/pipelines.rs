@@ -182,8 +182,10 @@ pub async fn collect_names(binary: &Path, public_names: &mut BTreeSet<String>) {
         wait_until(name, TIMEOUT, || async { metric_sum(&body("/metrics").await, name) >= Some(value) })
             .await;
     }
-    wait_until("the scrape has failed", TIMEOUT, || async { body("/-/healthy").await.contains("rejected") })
-        .await;
+    wait_until("the scrape has failed", TIMEOUT, || async {
+        body("/api/v1/problems").await.contains("rejected")
+    })
+    .await;
     public_names
         .extend(body("/metrics").await.lines().filter(|line| !line.starts_with('#')).flat_map(series));
     for path in JSON_PATHS {

@@ -43,6 +43,7 @@ pub use api::ownership::compare_zones;
 pub use api::peer_query::PEER_QUERY_TIMEOUT;
 use api::peer_query::{self, MissingNode};
 pub use api::rates::Rates;
+pub use api::records::{hand_over_records, restore_records};
 use api::support::bundle;
 use api::{
     cardinality, components, configuration, dead_letters, delivery, dropped, errors, explain, flows, graph,
@@ -77,7 +78,9 @@ pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
     peer_query::serve(api, cluster, api::log_sources::LogSources);
     peer_query::serve(api, cluster, moves::Moves::new(api));
     peer_query::serve(api, cluster, nodes::NodeFigures::new(api));
+    peer_query::serve(api, cluster, api::peer_taps::PollTap::new(cluster.authenticates_peers()));
     peer_query::serve(api, cluster, problems::Problems);
+    peer_query::serve(api, cluster, api::records::AdoptRecords);
     peer_query::serve(api, cluster, scale::NodeLoad);
 }
 

@@ -50,7 +50,7 @@ fn api_with(families: Families, name: &str, storage: &Path, targets: TargetRegis
         targets,
         inspection: prometheus_components::inspection::Inspection::default(),
         rates: crate::Rates::default(),
-        flows: crate::Flows::default(),
+        flows: crate::Flows::new(name.into()),
         dead_ends: crate::DeadEnds::default(),
         duplicates: crate::DuplicateScrapes::default(),
         history: crate::History::default(),

@@ -33,8 +33,15 @@ impl Shutdown {
     /// Hands targets over while the components still run, then flushes the components. The node leaves the
     /// cluster last: it transfers unsent data to peers, which hold back newer samples until it has left.
     ///
-    /// `before_flush` is the last opportunity to pass data to the components.
-    pub async fn run(self, controller: &Controller, cluster: Option<&Cluster>, before_flush: impl FnOnce()) {
+    /// `before_flush` is the last opportunity to pass data to the components, and `before_leave` the last one to
+    /// send a request to a peer.
+    pub async fn run(
+        self,
+        controller: &Controller,
+        cluster: Option<&Cluster>,
+        before_flush: impl FnOnce(),
+        before_leave: impl Future<Output = ()>,
+    ) {
         let started = Instant::now();
 
         if let Some(cluster) = cluster {
@@ -63,6 +70,7 @@ impl Shutdown {
         if !unfinished.is_empty() {
             tracing::warn!(components = unfinished.join(", "), "components did not stop before the deadline");
         }
+        before_leave.await;
         if let Some(cluster) = cluster {
             cluster.announce_leave().await;
         }

@@ -55,7 +55,12 @@ pub struct Item {
 /// `value` occurs in the value of `name`.
 fn matches_text<'a>(text: &str, line: &str, pairs: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> bool {
     let matches_label = |(name, needle): (&str, &str)| {
-        pairs.clone().any(|(label_name, value)| label_name == name && value.contains(needle))
+        // A value in quotes, as the rows print it, must be equal.
+        let exact = needle.strip_prefix('"').and_then(|rest| rest.strip_suffix('"'));
+        let needle = needle.trim_start_matches('"');
+        let matches_value =
+            |value: &str| exact.map_or_else(|| value.contains(needle), |exact| value == exact);
+        pairs.clone().any(|(label_name, value)| label_name == name && matches_value(value))
     };
     line.contains(text)
         || pairs.clone().any(|(_, value)| value.contains(text))

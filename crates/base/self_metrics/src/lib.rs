@@ -14,12 +14,18 @@
 //! # Ok::<(), self_metrics::Error>(())
 //! ```
 
+mod account;
+mod loss_cause;
+
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 pub use prometheus::Error;
+
+pub use crate::account::{Account, AccountEntry, Counted, Fate, Ledger, items};
+pub use crate::loss_cause::LossCause;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{
@@ -33,6 +39,7 @@ use prometheus::{
 pub struct Metrics(Arc<MetricSet>);
 
 struct MetricSet {
+    account: Account,
     registry: Registry,
     labels: HashMap<String, String>,
     registered: Mutex<BTreeMap<String, RegisteredMetric>>,
@@ -47,7 +54,41 @@ impl Metrics {
     /// Creates a set that registers its metrics in `registry`.
     #[must_use]
     pub fn new(registry: Registry) -> Self {
-        Self(Arc::new(MetricSet { registry, labels: HashMap::new(), registered: Mutex::default() }))
+        Self::with_account(registry, Account::default())
+    }
+
+    /// Like [`Metrics::new`], for a component whose items `account` counts.
+    #[must_use]
+    pub fn with_account(registry: Registry, account: Account) -> Self {
+        Self(Arc::new(MetricSet { account, registry, labels: HashMap::new(), registered: Mutex::default() }))
+    }
+
+    /// Returns the account of the component's items.
+    #[must_use]
+    pub fn account(&self) -> &Account {
+        &self.0.account
+    }
+
+    /// Like [`Metrics::counter`], for lost items. The account gets them as `loss`.
+    ///
+    /// # Errors
+    /// See [`Metrics::counter`].
+    pub fn loss_counter(&self, name: &str, help: &str, loss: AccountEntry) -> Result<IntCounter, Error> {
+        self.counter(name, help).inspect(|counter| self.0.account.track(loss, counter))
+    }
+
+    /// Like [`Metrics::loss_counter`], for each combination of `labels`.
+    ///
+    /// # Errors
+    /// See [`Metrics::counter`].
+    pub fn loss_counters(
+        &self,
+        name: &str,
+        help: &str,
+        labels: &[&str],
+        loss: AccountEntry,
+    ) -> Result<IntCounterVec, Error> {
+        self.counters(name, help, labels).inspect(|counters| self.0.account.track(loss, counters))
     }
 
     /// Creates a set with a private registry, for tests.
@@ -62,7 +103,8 @@ impl Metrics {
     pub fn with_labels<'a>(&self, labels: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         let extra = labels.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned()));
         let labels = self.0.labels.clone().into_iter().chain(extra).collect();
-        Self(Arc::new(MetricSet { registry: self.0.registry.clone(), labels, registered: Mutex::default() }))
+        let (account, registry) = (self.0.account.clone(), self.0.registry.clone());
+        Self(Arc::new(MetricSet { account, registry, labels, registered: Mutex::default() }))
     }
 
     /// Returns the registry that exposes the metrics.

@@ -145,7 +145,7 @@ impl LocalFile {
                         "failed to reload the file; keeping the previous content"
                     );
                 }
-                context.health().unhealthy(error.clone());
+                context.health().broken(error.clone());
                 self.failure = Some(error);
             }
         }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use component::DroppingStage;
 use component::{BuildError, Fanout, Footprint, Parts, RelabelRules, RuleBlock, Setup, Staged, Transform};
 use drop_report::{DropReporter, RuleFinder};
 use model::Labels;
@@ -107,12 +108,12 @@ impl Transform for Relabel {
 }
 
 impl Staged<Logs> for Relabel {
-    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<DroppingStage> {
         let streams = lines.entries.iter().filter_map(|entry| lines.streams.get(entry.stream as usize));
         let rule = self.finder.last_dropping_rule(streams.cloned());
 
         self.apply(lines, next);
-        rule
+        rule.map(DroppingStage::from)
     }
 }
 

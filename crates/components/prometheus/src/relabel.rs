@@ -14,6 +14,7 @@ use model::relabel::{NameScheme, Rules};
 use model::transform::{LayoutMapper, MapperStats};
 use model::{Batch, LabelsBuilder, Layout};
 use prometheus::IntCounter;
+use self_metrics::{AccountEntry, LossCause, items};
 use syntax::Block;
 
 use crate::relabel_warnings::RelabelReporter;
@@ -196,6 +197,8 @@ fn register_cache_metrics(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Resul
     })?;
     let merged = "Total number of samples dropped because relabeling made their series identical to another";
     counter("collector_prometheus_relabel_merged_samples_total", merged, |stats| stats.merged)?;
+    let (mapper, loss) = (cache.clone(), AccountEntry::lost(items::SAMPLES, LossCause::Timestamp));
+    metrics.account().follow("merged".to_owned(), loss, cache.stats().merged, move || mapper.stats().merged);
     let cache = cache.clone();
     let size = move || cache.stats().size as i64;
     metrics.read_gauge("alloy_prometheus_relabel_cache_size", "Total size of relabel cache", size)

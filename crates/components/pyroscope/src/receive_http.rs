@@ -20,6 +20,7 @@ use prost::Message as _;
 use proto::wire::{Malformed, Reader};
 use push_source::{ACK_TIMEOUT, RequestKey};
 use push_source::{Push, PushState, Rejection, WorkingMemory};
+use self_metrics::{AccountEntry, LossCause, items};
 use syntax::Block;
 
 use crate::messages::PushRequest;
@@ -95,9 +96,10 @@ impl Push for ReceiveHttp {
             "Total number of rejected requests, by reason.",
             &["reason"],
         );
-        let malformed = setup.metrics().counter(
+        let malformed = setup.metrics().loss_counter(
             "collector_receive_http_malformed_profiles_total",
             "Profiles that were skipped because they or their series are malformed.",
+            AccountEntry::lost(items::PROFILES, LossCause::Invalid),
         );
         Ok(Self {
             rejected: rejected.map_err(BuildError::new)?,

@@ -1,14 +1,19 @@
 //! The metrics of a queue. The caller that starts the endpoint chooses their names.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use prometheus::{IntCounter, IntGauge};
+
+use crate::account::RowTotals;
 
 /// The metric handles of one endpoint, shared with its partitions. Counts are rows unless stated otherwise.
 ///
 /// A clone adds to the same metrics, and has its own share of each gauge.
 #[derive(Clone)]
 pub struct Counters<T> {
+    /// How the rows have left the endpoint. Unlike the metrics, a new endpoint starts them at zero.
+    pub totals: Arc<RowTotals>,
     /// The data that is queued in memory.
     pub pending: Vec<PendingGauge<T>>,
     /// Payloads that were not accepted because the queue was full.

@@ -4,6 +4,7 @@
 //! The crate is independent of signals and wire formats. A signal provides a [`Payload`], a [`Codec`] for its
 //! records on disk, and a [`Protocol`] that encodes requests and classifies responses.
 
+mod account;
 mod budget;
 mod config;
 mod counters;
@@ -36,6 +37,7 @@ mod testing;
 mod throughput_tests;
 mod worker;
 
+pub use account::RowTotals;
 pub use budget::limit_volume;
 pub use config::{
     BufferConfig, Config, DEFAULT_DISK_BYTES, DEFAULT_MEMORY_BYTES, DiskConfig, MIN_DISK_BYTES, QueueConfig,
@@ -53,6 +55,7 @@ pub use files::create_private_directory;
 pub use ordering::{Activity, BacklogReport, Coordinator, Decision, MAX_ROUND_SOURCES, PeerState, Round};
 pub use partition_key::TenantHash;
 pub use payload::{Codec, MalformedRecord, OrderRequirement, Payload, RecordHeader};
+pub use protocol::OmittedRows;
 pub use protocol::{BuiltRequest, Protocol, StreamId};
 pub use queue::{EnqueueError, HeldPushes, Release, TenantBound};
 pub use records::Records;

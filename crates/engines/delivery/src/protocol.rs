@@ -63,6 +63,11 @@ pub trait Protocol: Sized + Send + Sync + 'static {
     /// Called once when the rows of a request leave the queue: delivered, dropped or filtered out.
     fn on_complete(&self, _request: &Self::Request) {}
 
+    /// Returns the rows that a request omits although they count as [`BuiltRequest::kept_rows`].
+    fn omitted_rows(&self, _request: &Self::Request) -> OmittedRows {
+        OmittedRows::default()
+    }
+
     /// Returns whether rows can expire while they wait, so that a request must be built again for each retry.
     fn has_retention_limit(&self) -> bool {
         false
@@ -75,6 +80,15 @@ pub trait Protocol: Sized + Send + Sync + 'static {
 /// Identifies a target, a log stream or an OTLP resource. Different streams may overtake each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
+
+/// The rows that have passed an endpoint's rules, and are not sent.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct OmittedRows {
+    /// Older than the configured limit.
+    pub expired: usize,
+    /// Of a type that the protocol or the receiver does not accept.
+    pub unsupported: usize,
+}
 
 /// An encoded request and the rows that it covers.
 pub struct BuiltRequest<R> {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use attribution::spawn_blocking;
+use self_metrics::{Fate, LossCause};
 use tokio::sync::oneshot;
 use tokio::task::JoinError;
 use tokio::time::timeout;
@@ -369,6 +370,8 @@ impl<P: Payload> Spool<P> {
         counters.corrupt_records.inc_by(losses.corrupt_records);
         counters.corrupt.inc_by(losses.corrupt_samples);
         counters.disk_full.inc_by(losses.dropped);
+        counters.totals.add(Fate::Lost(LossCause::Corrupt), losses.corrupt_samples);
+        counters.totals.add(Fate::Lost(LossCause::DiskFull), losses.dropped);
 
         losses.damage.iter().for_each(|damage| self.endpoint.report_damage(damage));
         if losses.dropped > 0 {

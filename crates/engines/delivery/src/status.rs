@@ -1,11 +1,13 @@
 //! The status of an endpoint, which its component exposes as health and debug information, and log rate
 //! limiting.
 
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use error_kind::{ClassifiedError, ErrorKind};
 use tokio::time::Instant;
 
+use crate::account::RowTotals;
 use crate::rejected_share::HeavyRejection;
 
 /// A failure and its time.
@@ -71,6 +73,22 @@ pub struct Status {
     pub partitioned_samples: u64,
     /// Bytes on disk.
     pub disk_bytes: u64,
+    /// The limit on bytes on disk.
+    pub disk_max_bytes: u64,
+    /// How rows have left the endpoint.
+    pub totals: Arc<RowTotals>,
+    /// The rows that wait for earlier ones of another node, or for a paused source.
+    pub held_samples: u64,
+    /// The sources whose rows have waited in that way for more than a minute.
+    pub overdue_sources: Vec<u64>,
+    /// The age of the oldest undelivered row, as of the last few seconds.
+    pub lag: Duration,
+    /// Like `lag`, without the partitions.
+    pub shared_lag: Duration,
+    /// The tenants whose partitions have a backlog, with the last failure of each.
+    pub delayed_tenants: Vec<(String, Failure)>,
+    /// Whether `retrying` is that of such a partition, while the other data is sent.
+    pub retries_only_tenants: bool,
 }
 
 impl Status {

@@ -92,6 +92,7 @@ impl Counters<usize> {
     pub(crate) fn unregistered() -> Self {
         let counter = || IntCounter::new("test", "test").unwrap();
         Self {
+            totals: std::sync::Arc::default(),
             pending: Vec::new(),
             rejected_payloads: counter(),
             rejected: counter(),

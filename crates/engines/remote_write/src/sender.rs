@@ -151,6 +151,14 @@ impl Protocol for Sender {
         }
     }
 
+    fn omitted_rows(&self, request: &EncodedRequest) -> delivery::OmittedRows {
+        let counts = &request.counts;
+        delivery::OmittedRows {
+            expired: counts.too_old.samples + counts.too_old.histograms,
+            unsupported: counts.unsupported + counts.omitted_histograms,
+        }
+    }
+
     fn on_complete(&self, request: &EncodedRequest) {
         self.reporter.metrics.count_omitted(&request.counts);
         if request.counts.unsupported > 0 {

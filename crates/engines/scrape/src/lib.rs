@@ -90,6 +90,7 @@ pub use identity::{
     KeyAlias, KeyHint, KeyLabels, KeyScope, KeyScopes, TargetLocation, redact_label, redact_labels,
     redact_value, redacted_url, url,
 };
+pub use series::DroppedSamples;
 pub use series::{Inventory, declared_types};
 pub use settings::{
     Config, ConfigError, DEFAULT_MAX_BODY_SIZE, Escaping, Ownership, ScrapeLimits, ScrapeProtocol,

@@ -84,6 +84,12 @@ impl FileSearch {
         Self { includes_directories: true, ..self }
     }
 
+    /// Whether the pattern matches a path, which need not exist.
+    #[must_use]
+    pub fn matches(&self, path: &Path) -> bool {
+        self.pattern.matches(path)
+    }
+
     /// Returns the matching files.
     #[must_use]
     pub fn find(&self) -> Matches {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use model::flow::{Capacity, Consume, Downstream as _, Owned, Signal};
 use parking_lot::Mutex;
+use self_metrics::{Account, AccountEntry, LossCause};
 use tokio::time::Instant;
 
 /// The interval at which a backlog is retried.
@@ -26,6 +27,7 @@ const FORCED_BYTES: usize = 2 << 20;
 /// Chunks that wait for capacity.
 pub(crate) struct Backlog<S: Signal> {
     component_id: Box<str>,
+    account: Account,
     /// One per kind of data, so that a full queue for one kind does not delay the others.
     lanes: Vec<Mutex<Lane<S>>>,
 }
@@ -65,9 +67,13 @@ impl<S: Owned> Backlog<S> {
 }
 
 impl<S: Signal> Backlog<S> {
-    pub fn new(component_id: &str) -> Self {
+    pub fn new(component_id: &str, account: Account) -> Self {
         let lane = |_| Mutex::new(Lane { chunks: VecDeque::new(), bytes: 0, full_since: None });
-        Self { component_id: component_id.into(), lanes: S::ITEMS_BY_KIND.iter().map(lane).collect() }
+        Self {
+            component_id: component_id.into(),
+            account,
+            lanes: S::ITEMS_BY_KIND.iter().map(lane).collect(),
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -135,8 +141,12 @@ impl<S: Signal> Lane<S> {
 /// Chunks remain only if the component was aborted, as at the shutdown deadline.
 impl<S: Signal> Drop for Backlog<S> {
     fn drop(&mut self) {
-        let chunks = self.lanes.iter_mut().flat_map(|lane| lane.get_mut().chunks.iter());
-        let lost: usize = chunks.map(|chunk| chunk.items).sum();
+        let mut lost = 0;
+        for (lane, items) in self.lanes.iter_mut().zip(S::ITEMS_BY_KIND) {
+            let count: usize = lane.get_mut().chunks.iter().map(|chunk| chunk.items).sum();
+            self.account.add(AccountEntry::lost(items, LossCause::Stopped), count as u64);
+            lost += count;
+        }
         if lost > 0 {
             let component_id = &*self.component_id;
             tracing::warn!(component_id, lost, "component stopped before its buffered data was forwarded");
@@ -153,7 +163,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn chunks_wait_in_order_and_only_the_excess_is_forced_out() {
-        let (backlog, queue) = (Backlog::<Samples>::new("x"), MockQueue::default());
+        let (backlog, queue) = (Backlog::<Samples>::new("x", Account::default()), MockQueue::default());
         queue.set_capacity(Capacity::Full);
         for time in 1..=3 {
             backlog.push(samples(1, time, &[0.0]), MAX_BYTES / 2, &queue);

@@ -165,7 +165,11 @@ impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
             let (component_id, items) = (&*stage.id, B::From::ITEMS);
             tracing::warn!(component_id, items, component = B::NAME, "dropping data of an unsupported kind");
         }
-        stage.dropped.record(&data, "the component, which does not support this signal");
+        stage.dropped.record_loss(
+            &data,
+            self_metrics::LossCause::Unsupported,
+            "the component, which does not support this signal",
+        );
         B::From::acknowledge(data);
     }
 

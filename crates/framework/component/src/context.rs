@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use crate::component::Component;
 use crate::health::HealthCell;
 use crate::receiver::Receiver;
+use crate::report::{EndpointReports, SourceReport};
 use crate::serve::{ComponentHttp, HttpCell, SupervisedHttp};
 use crate::services::Services;
 use crate::supervisor::Supervisor;
@@ -33,6 +34,7 @@ pub struct Setup {
     pub(crate) services: Services,
     pub(crate) health: HealthCell,
     pub(crate) tap: Tap,
+    pub(crate) endpoints: EndpointReports,
     pub(crate) http: HttpCell,
     pub(crate) hold: ResourceHold,
     pub(crate) defer_exports: Arc<AtomicBool>,
@@ -126,6 +128,12 @@ impl Setup {
         Receiver::supervised(&self.id, &self.supervisor)
     }
 
+    /// Returns the cell in which a writer reports the state of its endpoints.
+    #[must_use]
+    pub fn endpoints(&self) -> &EndpointReports {
+        &self.endpoints
+    }
+
     /// Returns the component's live debugging tap.
     #[must_use]
     pub fn tap(&self) -> &Tap {
@@ -160,6 +168,7 @@ impl Setup {
             services,
             health: HealthCell::default(),
             tap: Tap::default(),
+            endpoints: EndpointReports::default(),
             http: HttpCell::default(),
             hold: ResourceHold::default(),
             defer_exports: Arc::default(),
@@ -208,18 +217,40 @@ pub enum WorkOutcome<T, A> {
 
 /// The reply channel of [`Event::Debug`]. Dropping it produces an empty reply.
 #[derive(Debug)]
-pub struct DebugReply(pub(crate) oneshot::Sender<Vec<Statement>>);
+pub struct DebugReply(pub(crate) DebugRequest);
+
+/// What a requester waits for.
+#[derive(Debug)]
+pub(crate) enum DebugRequest {
+    Info(oneshot::Sender<Vec<Statement>>),
+    Sources(oneshot::Sender<Vec<SourceReport>>),
+}
 
 impl DebugReply {
     /// Replies with the attributes and blocks of `info`.
     pub fn send(self, info: &impl Block) {
-        // Sending fails only if the requester has stopped waiting.
-        let _ = self.0.send(info.to_body());
+        self.send_body(info.to_body());
+    }
+
+    /// Replies for a component that reads logs. Only the function that the requester needs is called.
+    pub fn send_sources<B: Block>(
+        self,
+        info: impl FnOnce() -> B,
+        sources: impl FnOnce() -> Vec<SourceReport>,
+    ) {
+        match self.0 {
+            DebugRequest::Sources(reply) => drop(reply.send(sources())),
+            DebugRequest::Info(_) => self.send(&info()),
+        }
     }
 
     /// Replies with manually built statements, for debug info that has repeated blocks.
     pub fn send_body(self, body: Vec<Statement>) {
-        let _ = self.0.send(body);
+        // Sending fails only if the requester has stopped waiting.
+        match self.0 {
+            DebugRequest::Info(reply) => drop(reply.send(body)),
+            DebugRequest::Sources(reply) => drop(reply.send(Vec::new())),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::flow::Signal;
 use model::{Item, ItemRef};
+use self_metrics::{Account, AccountEntry, Fate, LossCause};
 
 use crate::context::Setup;
 use crate::tap::{Outcomes, Tap, TapEvent};
@@ -18,6 +19,7 @@ pub struct DropRecorder<S> {
     tap: Tap,
     /// Indexed by [`Signal::kind_index`].
     counters: Vec<Arc<AtomicU64>>,
+    account: Account,
     signal: PhantomData<fn(S)>,
 }
 
@@ -26,12 +28,33 @@ impl<S: Signal> DropRecorder<S> {
     #[must_use]
     pub fn new(setup: &Setup) -> Self {
         let tap = setup.tap().clone();
-        let counters = S::ITEMS_BY_KIND.iter().map(|items| tap.drop_counter(items)).collect();
-
-        Self { tap, counters, signal: PhantomData }
+        let counters: Vec<_> = S::ITEMS_BY_KIND.iter().map(|items| tap.drop_counter(items)).collect();
+        let account = setup.metrics().account().clone();
+        for (items, counter) in S::ITEMS_BY_KIND.iter().zip(counters.clone()) {
+            let (start, read) = (counter.load(Ordering::Relaxed), move || counter.load(Ordering::Relaxed));
+            account.follow(
+                format!("filtered {items}"),
+                AccountEntry::new(items, Fate::Filtered),
+                start,
+                read,
+            );
+        }
+        Self { tap, counters, account, signal: PhantomData }
     }
 
-    /// Counts and publishes dropped data.
+    /// Counts and publishes data that is lost, although no rule of the user drops it.
+    pub fn record_loss(&self, data: &S::Data<'_>, cause: LossCause, reason: impl Display) {
+        self.count_loss(S::kind(data), S::count(data), cause);
+        let lost = |item| TapEvent { loss: Some(cause), ..event(item, &reason) };
+        self.tap.sample_for::<S>(Outcomes::Dropped, data, lost);
+    }
+
+    /// Counts lost items without publishing them.
+    pub fn count_loss(&self, kind: S::Kind, items: usize, cause: LossCause) {
+        self.account.add(AccountEntry::lost(S::ITEMS_BY_KIND[S::kind_index(kind)], cause), items as u64);
+    }
+
+    /// Counts and publishes data that a rule of the user drops.
     pub fn record(&self, data: &S::Data<'_>, reason: impl Display) {
         self.count(S::kind(data), S::count(data));
         self.publish(data, reason);
@@ -64,7 +87,12 @@ impl<S: Signal> DropRecorder<S> {
 }
 
 fn event(item: Item, reason: &dyn Display) -> TapEvent {
-    TapEvent { input: Some(item), output: Some(Vec::new()), dropped_by: Some(reason.to_string()) }
+    TapEvent {
+        input: Some(item),
+        output: Some(Vec::new()),
+        dropped_by: Some(reason.to_string()),
+        ..TapEvent::default()
+    }
 }
 
 #[cfg(test)]

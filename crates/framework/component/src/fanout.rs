@@ -9,6 +9,7 @@ use model::flow::{Capacity, Consume, CopyCost, Downstream as _, Owned, Samples, 
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
 use self_metrics::Error;
+use self_metrics::{Account, AccountEntry, Fate, LossCause};
 
 use crate::backlog::Backlog;
 use crate::context::Setup;
@@ -28,6 +29,7 @@ pub struct Fanout<S: Signal = Samples> {
     /// The outcomes for each kind of data, from which dead ends are found.
     trackers: Arc<[Arc<OutputTracker>]>,
     rejected: IntCounterVec,
+    account: Account,
     debug_sink: DebugSink,
     observer: Option<Observer<S::Kind>>,
     /// See [`Fanout::consume_paced`]. A transform keeps it across reloads.
@@ -74,7 +76,19 @@ impl<S: Signal> Fanout<S> {
         let [latency, forwarded, rejected] = S::FANOUT_METRICS;
         let metrics = setup.metrics();
         let kinds = if receivers.is_empty() { &[] } else { S::ITEMS_BY_KIND };
+        for items in kinds {
+            let counter = setup.tap().counter(items);
+            let (start, read) = (counter.load(Ordering::Relaxed), move || counter.load(Ordering::Relaxed));
+            metrics.account().follow(
+                format!("forwarded {items}"),
+                AccountEntry::new(items, Fate::Forwarded),
+                start,
+                read,
+            );
+        }
+
         let fanout = Self {
+            account: metrics.account().clone(),
             owner: setup.id().into(),
             trackers,
             receivers,
@@ -92,7 +106,7 @@ impl<S: Signal> Fanout<S> {
             )?,
             debug_sink: DebugSink::Tap(setup.tap().clone()),
             observer: None,
-            backlog: Arc::new(Backlog::new(setup.id())),
+            backlog: Arc::new(Backlog::new(setup.id(), metrics.account().clone())),
         };
         setup.tap().mark_supported();
         Ok(fanout)
@@ -154,9 +168,14 @@ impl<S: Signal> Fanout<S> {
 
     /// Passes data to a receiver, and counts it if the receiver has ended or fails.
     fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) -> Outcome {
+        let items = S::ITEMS_BY_KIND[S::kind_index(S::kind(&data))];
         drop_trace::deliver(|| {
             if !receiver.deliver(data) {
                 self.rejected.with_label_values(&[receiver.owner()]).inc_by(count);
+                // A source that tracks its data sends it again.
+                if !model::Receipt::current().is_tracked() {
+                    self.account.add(AccountEntry::lost(items, LossCause::Stopped), count);
+                }
             }
         })
     }
@@ -172,6 +191,7 @@ impl<S: Signal> Fanout<S> {
             forwarded: forwarded.clone(),
             forwarded_by_kind: forwarded_by_kind.clone(),
             rejected: rejected.clone(),
+            account: self.account.clone(),
             debug_sink,
             observer: self.observer.clone(),
             backlog: self.backlog.clone(),

@@ -53,9 +53,10 @@ pub enum HealthCause {
     NestedComponent,
 }
 
-/// Whether an unhealthy component makes `/-/healthy` fail, ordered by severity.
+/// Whether an unhealthy component counts as such in `/-/healthy` and in Alloy's gauge, ordered by severity.
 ///
-/// Deployments use that route as a probe, so it ignores the faults that the page on the HTTP API lists.
+/// Deployments restart a container when that route fails, so as in Alloy, it fails only if a component or its
+/// configuration is broken.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProbeEffect {
     /// The route ignores the component. The cause is outside the process, so a restart would not fix it.
@@ -177,6 +178,16 @@ impl Health {
         self.state == HealthState::Unhealthy && self.probe == ProbeEffect::Fails
     }
 
+    /// Returns the state that Alloy would report.
+    #[must_use]
+    pub fn alloy_state(&self) -> HealthState {
+        if self.state == HealthState::Unhealthy && !self.fails_probe() {
+            HealthState::Healthy
+        } else {
+            self.state
+        }
+    }
+
     /// Returns the worse of two values, or the newer one if they are equally bad.
     #[must_use]
     pub fn worst(self, other: Self) -> Self {
@@ -219,18 +230,29 @@ impl HealthCell {
         self.reported.lock().apply(report);
     }
 
-    /// Reports that the component is unhealthy, with `error` as the cause.
+    /// Reports that the component is not doing its work, with `error` as the cause. `/-/healthy` ignores
+    /// that, because a target, a source or a backend may merely be down.
     pub fn unhealthy(&self, error: impl Into<ClassifiedError>) {
         self.unhealthy_because(HealthCause::Other, error);
     }
 
     /// Like [`HealthCell::unhealthy`], with a cause that the API and the UI distinguish.
     pub fn unhealthy_because(&self, cause: HealthCause, error: impl Into<ClassifiedError>) {
-        self.unhealthy_with(cause, ProbeEffect::Fails, error);
+        let has_rejected_update = self.update_failure.lock().is_some();
+        self.set_unhealthy(
+            cause,
+            if has_rejected_update { ProbeEffect::Fails } else { ProbeEffect::Passes },
+            error,
+        );
     }
 
-    /// Like [`HealthCell::unhealthy_because`], for a fault that `/-/healthy` may have to ignore.
-    pub fn unhealthy_with(&self, cause: HealthCause, probe: ProbeEffect, error: impl Into<ClassifiedError>) {
+    /// Like [`HealthCell::unhealthy`], for a fault of the component itself, of its arguments, or of a value
+    /// that it provides to the configuration. `/-/healthy` fails.
+    pub fn broken(&self, error: impl Into<ClassifiedError>) {
+        self.set_unhealthy(HealthCause::Other, ProbeEffect::Fails, error);
+    }
+
+    fn set_unhealthy(&self, cause: HealthCause, probe: ProbeEffect, error: impl Into<ClassifiedError>) {
         let ClassifiedError { kind, message } = error.into();
 
         let mut reported = self.reported.lock();
@@ -302,12 +324,12 @@ mod tests {
         let older = Health::now(HealthState::Unhealthy, "evaluation failed");
         let cell = HealthCell::default();
 
-        cell.unhealthy_with(HealthCause::Other, ProbeEffect::Passes, "unreachable");
+        cell.unhealthy("unreachable");
         assert_eq!(cell.get().state, HealthState::Unhealthy);
         assert!(!cell.get().fails_probe());
         assert!(cell.get().worst(older).fails_probe());
 
-        cell.unhealthy("unreachable");
+        cell.broken("invalid");
         assert!(cell.get().fails_probe());
     }
 

@@ -10,9 +10,11 @@ use syntax::{Statement, Value};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::component::RunError;
+use crate::context::DebugRequest;
 use crate::context::Setup;
 use crate::context::{DebugReply, Stop};
 use crate::health::{Health, HealthState};
+use crate::report::{EndpointReport, SourceReport};
 use crate::serve::ComponentHttp;
 use crate::tap::Tap;
 use crate::updates::Updates;
@@ -160,13 +162,29 @@ impl InstanceControl {
     /// Returns the component's debug info. It is empty if the component has none or does not reply within a
     /// second.
     pub async fn debug_info(&self) -> Vec<Statement> {
+        self.request(DebugRequest::Info).await.unwrap_or_default()
+    }
+
+    /// Returns the logs that the component reads, or `None` if it does not reply within a second.
+    pub async fn sources(&self) -> Option<Vec<SourceReport>> {
+        self.request(DebugRequest::Sources).await
+    }
+
+    async fn request<T>(&self, request: fn(oneshot::Sender<T>) -> DebugRequest) -> Option<T> {
         let (reply, response) = oneshot::channel();
-        if self.debug.try_send(DebugReply(reply)).is_err() {
-            return Vec::new();
-        }
-        match tokio::time::timeout(DEBUG_TIMEOUT, response).await {
-            Ok(Ok(body)) => body,
-            _ => Vec::new(),
-        }
+        self.debug.try_send(DebugReply(request(reply))).ok()?;
+        tokio::time::timeout(DEBUG_TIMEOUT, response).await.ok()?.ok()
+    }
+
+    /// Returns the state of the component's endpoints, which is at most a tick old.
+    #[must_use]
+    pub fn endpoints(&self) -> Vec<EndpointReport> {
+        self.setup.endpoints.get()
+    }
+
+    /// Returns the account of the component's items.
+    #[must_use]
+    pub fn account(&self) -> &self_metrics::Account {
+        self.setup.metrics.account()
     }
 }

@@ -32,6 +32,7 @@ mod registration;
 mod relabel;
 pub mod remote;
 mod replicas;
+mod report;
 mod serve;
 mod services;
 mod sharing;
@@ -69,6 +70,7 @@ pub use receiver::{MetricsReceiver, Receiver, detect_rejection, fingerprint};
 pub use registration::{Host, Registration, TestDoubles, is_same_or_subcomponent};
 pub use relabel::{RelabelRules, RuleBlock, RuleUsage};
 pub use replicas::{Input, Related, Replicas};
+pub use report::{EndpointReport, EndpointReports, SourceReport};
 pub use self_metrics::Metrics;
 pub use serve::{ComponentHttp, HttpReply, HttpRequest, Requester};
 pub use services::Services;
@@ -80,7 +82,8 @@ pub use tap::{ItemSelector, LabelMatcher, OutcomeFilter, Tap, TapEvent, TapFilte
 pub use target::Target;
 pub use targets::Targets;
 pub use transform::{
-    Admission, Buffering, Flush, LabelEditor, Parts, PeerInput, Staged, Transform, TransformComponent,
+    Admission, Buffering, DroppingStage, Flush, LabelEditor, Parts, PeerInput, Staged, Transform,
+    TransformComponent,
 };
 pub use unsupported::{Unsupported, UnsupportedComponent, UnsupportedReason};
 pub use wiring::{Wiring, WiringListener};

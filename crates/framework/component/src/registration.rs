@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use attribution::Account;
 use futures_util::future::BoxFuture;
 use prometheus::Registry;
+use self_metrics::Ledger;
 use self_metrics::Metrics;
 use syntax::{Block, Diagnostic, Diagnostics, FromValue as _, Schema, Scope, Stability, Value, ast};
 use tokio::sync::{mpsc, watch};
@@ -24,6 +25,7 @@ use crate::instance::{ErasedArguments, Instance, InstanceControl, MAX_DEBUG_REQU
 use crate::module_source::ModuleSource;
 use crate::permission::Permission;
 use crate::replicas::Replicas;
+use crate::report::EndpointReports;
 use crate::serve::HttpCell;
 use crate::services::Services;
 use crate::supervisor::Supervisor;
@@ -395,6 +397,7 @@ impl Setup {
             services,
             health: HealthCell::default(),
             tap: self.tap.clone(),
+            endpoints: self.endpoints.clone(),
             http: HttpCell::default(),
             hold: ResourceHold::default(),
             defer_exports: Arc::default(),
@@ -410,14 +413,17 @@ fn setup(host: &Host, supervisor: Supervisor) -> Result<Setup, BuildError> {
         ("component_id".to_owned(), host.local_id.clone()),
         ("component_path".to_owned(), host.module_path.clone()),
     ]);
+    let registry = Registry::new_custom(None, Some(labels)).map_err(BuildError::new)?;
+    let account = host.services.get::<Ledger>().map(|ledger| ledger.account(&host.id));
     Ok(Setup {
         id: host.id.clone(),
         data_path: host.data_path.clone(),
         configured_paths: host.configured_paths.clone(),
-        metrics: Metrics::new(Registry::new_custom(None, Some(labels)).map_err(BuildError::new)?),
+        metrics: Metrics::with_account(registry, account.unwrap_or_default()),
         services: host.services.clone(),
         health: HealthCell::default(),
         tap: Tap::default(),
+        endpoints: EndpointReports::default(),
         http: HttpCell::default(),
         hold: ResourceHold::default(),
         defer_exports: Arc::default(),

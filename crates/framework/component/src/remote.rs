@@ -148,7 +148,7 @@ impl<R: Remote> RemoteComponent<R> {
                 match &self.update_error {
                     None => context.health().healthy(format!("retrieved {}", R::VALUE_DESCRIPTION)),
                     Some(error) => {
-                        context.health().unhealthy(error.clone().context("keeping the last valid arguments"))
+                        context.health().broken(error.clone().context("keeping the last valid arguments"))
                     }
                 }
                 if self.failure.take().is_some() {
@@ -174,7 +174,7 @@ impl<R: Remote> RemoteComponent<R> {
                         "polling failed"
                     );
                 }
-                context.health().unhealthy(error.clone().context("polling failed"));
+                context.health().broken(error.clone().context("polling failed"));
                 self.failure = Some(error);
             }
         }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use memory::{Budget, Charge, ChargeKind, Restriction};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
+use self_metrics::{Account, AccountEntry, LossCause};
 
 use crate::{BuildError, Metrics, SeriesUsage, Setup};
 
@@ -32,6 +33,9 @@ pub struct StateLimit {
     component_id: Box<str>,
     state: &'static str,
     last_warning: Mutex<Option<Instant>>,
+    account: Account,
+    /// The items of which each rejection loses one.
+    lost_items: Option<&'static str>,
 }
 
 /// The estimated memory of one entry. Dropping the charge returns the memory to its [`StateLimit`].
@@ -80,7 +84,15 @@ impl StateLimit {
             component_id: component_id.into(),
             state,
             last_warning: Mutex::default(),
+            account: metrics.account().clone(),
+            lost_items: None,
         })
+    }
+
+    /// Counts each rejection as the loss of one of `items`, for a component that cannot do without the state.
+    #[must_use]
+    pub fn losing(self, items: &'static str) -> Self {
+        Self { lost_items: Some(items), ..self }
     }
 
     /// Returns the limit in bytes.
@@ -186,6 +198,9 @@ impl StateLimit {
 
     fn reject(&self, counter: &IntCounter, reason: &str) {
         counter.inc();
+        if let Some(items) = self.lost_items {
+            self.account.add(AccountEntry::lost(items, LossCause::Memory), 1);
+        }
         let mut last_warning = self.last_warning.lock();
         if last_warning.is_none_or(|logged_at| logged_at.elapsed() >= WARNING_INTERVAL) {
             *last_warning = Some(Instant::now());

@@ -14,9 +14,11 @@ use crate::drop_trace::{OutputReport, OutputTracker};
 
 /// The maximum number of items sent to a viewer per second, which is as many as a person can read.
 const MAX_PUBLISHED_PER_SECOND: u32 = 20;
-/// The maximum number of items traced through the component per viewer and second. A viewer that filters for
-/// dropped items may need many.
-const MAX_TRACED_PER_SECOND: u32 = 200;
+/// The maximum number of items traced through the component per viewer and second. A viewer's filter applies
+/// to the outcome too, so this covers a large page. It takes about a tenth of a second.
+const MAX_TRACED_PER_SECOND: u32 = 20_000;
+/// An item that passes through stages alone counts as this many, because it splits its batch.
+const STAGED_TRACE_COST: u32 = 20;
 /// The maximum number of items searched per viewer and second.
 const MAX_SCANNED_PER_SECOND: u32 = 100_000;
 /// The number of items between checks of the viewers' remaining budget.
@@ -35,6 +37,10 @@ pub struct TapEvent {
     pub output: Option<Vec<Item>>,
     /// The part of the component that dropped the item, if known.
     pub dropped_by: Option<String>,
+    /// The block of that part, as in [`DroppingStage::path`](crate::DroppingStage::path).
+    pub dropped_at: Vec<(&'static str, usize)>,
+    /// The cause, if no rule of the user has dropped the item.
+    pub loss: Option<self_metrics::LossCause>,
 }
 
 impl TapEvent {
@@ -122,6 +128,8 @@ pub(crate) enum Outcomes {
     Dropped,
     /// The items are traced.
     Any,
+    /// Like `Any`, for items that pass through the component one at a time.
+    Staged,
 }
 
 /// What is known about events before they are built.
@@ -190,7 +198,7 @@ impl Viewer {
 
     fn can_match(&self, class: EventClass) -> bool {
         let can_match = match (self.filter.outcome, class.outcomes) {
-            (OutcomeFilter::All, _) | (_, Outcomes::Any) => true,
+            (OutcomeFilter::All, _) | (_, Outcomes::Any | Outcomes::Staged) => true,
             (filter, Outcomes::Dropped) => filter == OutcomeFilter::Dropped,
             (filter, Outcomes::Forwarded) => filter == OutcomeFilter::Forwarded,
             (_, Outcomes::Unknown) => false,
@@ -211,13 +219,17 @@ impl Viewer {
         self.sender.is_closed() || is_within_budget
     }
 
-    fn matches_item(&mut self, item: &ItemRef<'_>) -> bool {
+    fn matches_item(&mut self, class: EventClass, item: &ItemRef<'_>) -> bool {
         self.scanned += 1;
         if !self.has_budget() {
             return false;
         }
 
-        let has_text = || self.filter.text.is_empty() || item.contains_text(&self.filter.text);
+        // Only the output may have the text. Searching it leaves half of the budget to matching inputs.
+        let may_search_output = matches!(class.outcomes, Outcomes::Any | Outcomes::Staged)
+            && self.traced < MAX_TRACED_PER_SECOND / 2;
+        let has_text =
+            || self.filter.text.is_empty() || may_search_output || item.contains_text(&self.filter.text);
         let is_selected = || self.selector.as_ref().is_none_or(|selector| selector.matches_item(item));
         self.sender.is_closed() || (has_text() && is_selected())
     }
@@ -268,6 +280,12 @@ impl Tap {
     /// Marks the component as supporting live debugging.
     pub(crate) fn mark_supported(&self) {
         self.0.is_supported.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether both belong to the same instance of a component.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
     }
 
     /// Whether there are any viewers.
@@ -353,21 +371,18 @@ impl Tap {
         // A target's series always arrive in the same order, so rotate the offset to sample different ones.
         // Log lines keep their order.
         let has_order = S::split_around(data, 0).is_some();
-        let sample_offset = if has_order {
-            0
-        } else {
-            self.0.sample_offset.fetch_add(MAX_PUBLISHED_PER_SECOND as usize, Ordering::Relaxed)
-        };
+        let sample_offset = if has_order { 0 } else { self.0.sample_offset.load(Ordering::Relaxed) };
         let first = sample_offset % S::count(data).max(1);
         let items = S::items(data).skip(first).chain(S::items(data).take(first));
         for (index, item) in items.enumerate() {
             if index % BUDGET_CHECK_INTERVAL == BUDGET_CHECK_INTERVAL - 1 && !self.has_budget(class) {
-                break;
+                return self.0.sample_offset.store(first + index, Ordering::Relaxed);
             }
             if self.matches_item(class, &item) {
                 self.publish(class, &trace(item.to_item()));
             }
         }
+        self.0.sample_offset.fetch_add(MAX_PUBLISHED_PER_SECOND as usize, Ordering::Relaxed);
     }
 
     /// Whether any viewer's filter matches the item.
@@ -376,7 +391,8 @@ impl Tap {
 
         // Do not short-circuit: each call also counts against that viewer's budget.
         let mut viewers = self.0.viewers.lock();
-        let matches = viewers.iter_mut().map(|viewer| viewer.can_match(class) && viewer.matches_item(item));
+        let matches =
+            viewers.iter_mut().map(|viewer| viewer.can_match(class) && viewer.matches_item(class, item));
         matches.fold(false, BitOr::bitor)
     }
 
@@ -392,7 +408,8 @@ impl Tap {
         let class = class.into();
         let mut viewers = self.0.viewers.lock();
         viewers.retain_mut(|viewer| {
-            viewer.traced += u32::from(viewer.can_match(class));
+            let cost = if matches!(class.outcomes, Outcomes::Staged) { STAGED_TRACE_COST } else { 1 };
+            viewer.traced += cost * u32::from(viewer.can_match(class));
             if viewer.published < MAX_PUBLISHED_PER_SECOND && viewer.matches_event(class, event) {
                 viewer.published += 1;
                 // A slow viewer misses items.
@@ -442,7 +459,7 @@ mod tests {
         tap.sample::<Samples>(&batch(), |item| TapEvent {
             input: Some(item),
             output: Some(vec![]),
-            dropped_by: None,
+            ..TapEvent::default()
         });
         assert_eq!(count_events(&mut dropped), batch().len());
         drop((all, none, dropped));
@@ -493,7 +510,7 @@ mod tests {
         let event = |output: &[&str]| TapEvent {
             input: Some(item("a")),
             output: Some(output.iter().copied().map(item).collect()),
-            dropped_by: None,
+            ..TapEvent::default()
         };
         let classify = |output: &[&str]| (event(output).is_changed(), event(output).is_dropped());
         assert_eq!(

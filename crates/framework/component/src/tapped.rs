@@ -41,9 +41,9 @@ fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::
         }
     };
     let mut rest = data;
-    while tap.has_budget(Outcomes::Any) {
+    while tap.has_budget(Outcomes::Staged) {
         let matching =
-            T::Signal::items(&rest).enumerate().find(|(_, item)| tap.matches_item(Outcomes::Any, item));
+            T::Signal::items(&rest).enumerate().find(|(_, item)| tap.matches_item(Outcomes::Staged, item));
         let Some((index, input)) = matching.map(|(index, item)| (index, item.to_item())) else { break };
         let Some([before, single, after]) = T::Signal::split_around(&rest, index) else { break };
         apply_non_empty(before, &untapped);
@@ -60,13 +60,21 @@ fn trace_items<T: Transform>(transform: &T, data: Data<'_, T>, next: &Fanout<T::
         let output = std::mem::take(&mut *recorded.lock());
         if was_buffering || parts.has_buffered_data() {
             // The item may have been buffered, and the output may belong to earlier items.
-            tap.publish(Outcomes::Any, &TapEvent { input: Some(input), ..TapEvent::default() });
+            tap.publish(Outcomes::Staged, &TapEvent { input: Some(input), ..TapEvent::default() });
             for item in output {
-                tap.publish(Outcomes::Any, &TapEvent { output: Some(vec![item]), ..TapEvent::default() });
+                tap.publish(Outcomes::Staged, &TapEvent { output: Some(vec![item]), ..TapEvent::default() });
             }
         } else {
-            let dropped_by = dropped_by.filter(|_| output.is_empty());
-            tap.publish(Outcomes::Any, &TapEvent { input: Some(input), output: Some(output), dropped_by });
+            let stage = dropped_by.filter(|_| output.is_empty());
+            let (dropped_by, dropped_at) = stage.map(|stage| (stage.description, stage.path)).unzip();
+            let event = TapEvent {
+                input: Some(input),
+                output: Some(output),
+                dropped_by,
+                dropped_at: dropped_at.unwrap_or_default(),
+                loss: None,
+            };
+            tap.publish(Outcomes::Staged, &event);
         }
         rest = after;
     }
@@ -78,7 +86,7 @@ fn trace_label_edit(editor: &dyn LabelEditor, input: Item) -> TapEvent {
     let mut labels = input.labels.to_builder();
     let is_retained = editor.edit(&mut labels) && !labels.is_empty();
     let output = is_retained.then(|| Item { labels: labels.build(), ..input.clone() });
-    TapEvent { input: Some(input), output: Some(output.into_iter().collect()), dropped_by: None }
+    TapEvent { input: Some(input), output: Some(output.into_iter().collect()), ..TapEvent::default() }
 }
 
 /// Wraps a consumer at the end of a pipeline and publishes its input to live debugging.

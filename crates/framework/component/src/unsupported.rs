@@ -48,7 +48,7 @@ impl<A: Unsupported> Component for UnsupportedComponent<A> {
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         match A::REASON {
             UnsupportedReason::OtherPlatform(reason) => context.health().degraded(reason),
-            UnsupportedReason::NotImplemented(reason) => context.health().unhealthy(reason),
+            UnsupportedReason::NotImplemented(reason) => context.health().broken(reason),
         }
         loop {
             match context.next().await {

@@ -88,7 +88,7 @@ mod tests {
     #[test]
     fn report_does_not_hide_a_failure() {
         let health = HealthCell::default();
-        health.unhealthy("invalid arguments");
+        health.broken("invalid arguments");
 
         DropReporter::new(&health).report("rule 1");
 

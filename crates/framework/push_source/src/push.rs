@@ -383,7 +383,7 @@ impl<P: Push> PushComponent<P> {
     pub fn report_health(&self, setup: &Setup, rejected: Option<&ClassifiedError>) {
         let downstream = *self.state.backpressure.lock();
         match (rejected, downstream) {
-            (Some(rejected), _) => setup.health().unhealthy(rejected.clone()),
+            (Some(rejected), _) => setup.health().broken(rejected.clone()),
             (None, Some(rejected)) => {
                 setup.health().unhealthy(format!("a downstream receiver is rejecting data: {rejected}"));
             }

@@ -8,8 +8,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use component::{ComponentHttp, ErrorKind, Health, Services, Tap, Wiring};
+use component::{EndpointReport, SourceReport};
 use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
+use self_metrics::{Account, Ledger};
 use serde_json::Value as Json;
 use syntax::{Diagnostics, Sources, Stability, StdlibOptions};
 use tokio::runtime::Handle;
@@ -99,6 +101,7 @@ pub(crate) struct Shared {
     pub graph: RwLock<Arc<Graph>>,
     pub status: watch::Sender<LoadStatus>,
     pub metrics: Arc<Metrics>,
+    pub ledger: Ledger,
     pub data: Handle,
     pub review: OnceLock<Review>,
     /// The warnings that the review has added for the running configuration.
@@ -120,6 +123,7 @@ impl Controller {
             status: watch::Sender::new(LoadStatus::default()),
             metrics: metrics.clone(),
             data: options.data.clone(),
+            ledger: Ledger::default(),
             review: OnceLock::new(),
             lints: RwLock::default(),
         });
@@ -127,7 +131,7 @@ impl Controller {
         let evaluator = Evaluator {
             storage: options.storage,
             stability: options.stability,
-            services: options.services.with(wiring.clone()),
+            services: options.services.with(wiring.clone()).with(shared.ledger.clone()),
             wiring,
             metrics,
             changes: Arc::new(ExportChanges::default()),
@@ -342,6 +346,42 @@ impl Controller {
         sent.collect()
     }
 
+    /// Returns the health of a component.
+    #[must_use]
+    pub fn health(&self, id: &str) -> Option<Health> {
+        let graph = self.graph();
+        Some(crate::info::health_of(&graph, graph.get(id)?))
+    }
+
+    /// Returns the accounts of all components, including those that have just been removed.
+    #[must_use]
+    pub fn ledger(&self) -> &Ledger {
+        &self.shared.ledger
+    }
+
+    /// Returns the account of a component, or `None` if it is not running.
+    #[must_use]
+    pub fn account(&self, id: &str) -> Option<Account> {
+        Some(self.graph().get(id)?.live.control()?.account().clone())
+    }
+
+    /// Returns the endpoints of all writers, each with the ID of its component.
+    #[must_use]
+    pub fn endpoints(&self) -> Vec<(String, EndpointReport)> {
+        let mut endpoints = Vec::new();
+        for node in self.graph().components() {
+            let reports = node.live.control().map(|control| control.endpoints()).unwrap_or_default();
+            endpoints.extend(reports.into_iter().map(|report| (node.id.to_string(), report)));
+        }
+        endpoints
+    }
+
+    /// Returns the logs that a component reads, or `None` if it is not running or is busy for a second.
+    pub async fn log_sources(&self, id: &str) -> Option<Vec<SourceReport>> {
+        let control = self.graph().get(id)?.live.control()?;
+        control.sources().await
+    }
+
     /// Returns a component in the JSON format of Alloy's API.
     pub async fn component_json(&self, id: &str) -> Option<Json> {
         Some(self.component(id).await?.to_json())
@@ -409,13 +449,6 @@ impl Controller {
     #[must_use]
     pub fn gather(&self) -> Vec<MetricFamily> {
         self.shared.metrics.gather(&self.graph(), self.config_hash().as_deref())
-    }
-
-    /// Gathers only the metrics of components that receive data, which include all queues. Sources are
-    /// skipped because they can have series for tens of thousands of files.
-    #[must_use]
-    pub fn gather_receivers(&self) -> Vec<MetricFamily> {
-        crate::metrics::gather_receivers(&self.graph())
     }
 
     /// Returns the source of the running configuration and its imports, with each byte of a secret replaced

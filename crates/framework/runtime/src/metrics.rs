@@ -8,9 +8,10 @@ use std::time::{Duration, SystemTime};
 use component::HealthState;
 use prometheus::proto::MetricFamily;
 use prometheus::{CounterVec, Gauge, GaugeVec, Histogram, HistogramOpts, IntCounter, Opts, Registry};
+use self_metrics::Fate;
 
-use crate::graph::{Graph, Node};
-use crate::info::{has_receiver, health_of};
+use crate::graph::Graph;
+use crate::info::health_of;
 
 /// The buckets of Alloy's evaluation histograms, in seconds.
 const EVALUATION_BUCKETS: &[f64] = &[0.005, 0.025, 0.1, 0.5, 1.0, 5.0, 10.0, 30.0, 60.0, 120.0, 300.0, 600.0];
@@ -128,11 +129,12 @@ impl Metrics {
     /// all components.
     pub fn gather(&self, graph: &Graph, hash: Option<&str>) -> Vec<MetricFamily> {
         let registries = [self.controller.gather(), self.config.gather()].into_iter();
-        let components = gather_components(graph, |_| true);
+        let components = gather_components(graph);
         merge(
             registries
                 .chain([self.gather_graph(graph, hash).unwrap_or_default()])
                 .chain([crate::usage::gather(graph).unwrap_or_default()])
+                .chain([gather_faults(graph).unwrap_or_default()])
                 .chain(components)
                 .flatten(),
         )
@@ -170,7 +172,7 @@ impl Metrics {
         for node in graph.listed().filter(|node| node.module.exposes_metrics) {
             let (path, id) = node.module.labels();
             STATES.iter().for_each(|state| count(&path, &id, *state).add(0.0));
-            count(&path, &id, health_of(graph, node).state).inc();
+            count(&path, &id, health_of(graph, node).alloy_state()).inc();
             for dependency in &node.dependencies {
                 let names = [node.local_id(), node.module.local_id(&dependency.id)];
                 edges.with_label_values(&[&*path, &id, names[0], names[1]]).set(1.0);
@@ -205,13 +207,44 @@ fn controller_labels() -> HashMap<String, String> {
     ])
 }
 
-/// Gathers the metrics of the components that receive data.
-pub(crate) fn gather_receivers(graph: &Graph) -> Vec<MetricFamily> {
-    merge(gather_components(graph, has_receiver).flatten())
+/// Gathers the losses of each component, and whether it fails for a cause that Alloy's gauge omits.
+fn gather_faults(graph: &Graph) -> Result<Vec<MetricFamily>, prometheus::Error> {
+    let lost = CounterVec::new(
+        Opts::new("collector_lost_items_total", "Total number of items that were lost, by cause."),
+        &["component_path", "component_id", "items", "cause"],
+    )?;
+    let failing = GaugeVec::new(
+        Opts::new(
+            "collector_component_failing",
+            "1 for a component that cannot do its work because a target, a source or a backend fails.",
+        ),
+        &["component_path", "component_id"],
+    )?;
+
+    for node in graph.components() {
+        let Some(control) = node.live.control() else { continue };
+        // The items of a `foreach` without metrics of their own share a series.
+        let path = if node.module.exposes_metrics { node.module.label().to_string() } else { String::new() };
+        let health = node.live.health();
+        if health.alloy_state() != health.state {
+            failing.with_label_values(&[&*path, node.local_id()]).set(1.0);
+        }
+        for (entry, count) in control.account().totals() {
+            if let Fate::Lost(cause) = entry.fate {
+                lost.with_label_values(&[&*path, node.local_id(), entry.items, cause.name()])
+                    .inc_by(count as f64);
+            }
+        }
+    }
+
+    let registry = Registry::new();
+    registry.register(Box::new(lost))?;
+    registry.register(Box::new(failing))?;
+    Ok(registry.gather())
 }
 
-fn gather_components(graph: &Graph, include: fn(&Node) -> bool) -> impl Iterator<Item = Vec<MetricFamily>> {
-    let exposed = graph.components().filter(move |node| node.module.exposes_metrics && include(node));
+fn gather_components(graph: &Graph) -> impl Iterator<Item = Vec<MetricFamily>> {
+    let exposed = graph.components().filter(|node| node.module.exposes_metrics);
     exposed.filter_map(|node| node.live.control()).map(|control| control.registry().gather())
 }
 

@@ -15,6 +15,7 @@ pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, 
     let pending = gauge("pending", format!("Number of unacknowledged {rows} in memory."))?;
 
     Ok(Counters {
+        totals: std::sync::Arc::default(),
         pending: vec![(pending, std::convert::identity)],
         rejected_payloads: counter(
             "refused_batches",

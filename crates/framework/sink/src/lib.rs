@@ -3,6 +3,7 @@
 //! It is separate from the `component` crate, so that a change to the queue rebuilds only the families that
 //! use it.
 
+mod account;
 mod counters;
 mod disk_queue;
 mod endpoint_key;

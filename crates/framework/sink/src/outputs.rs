@@ -6,20 +6,45 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use model::flow::{Consume, Owned, Signal, Visitor};
 use prometheus::IntCounter;
+use self_metrics::{Account, AccountEntry, LossCause};
 
 /// The endpoints of a component. Each receives all data, and a full endpoint does not affect the others.
 ///
 /// A buffer represents an endpoint that does not run, so there is no consumer only if none is configured.
 pub struct Outputs<S: Signal> {
     consumers: ArcSwap<Vec<Arc<dyn Consume<S>>>>,
-    /// Counts the batches that reach no queue.
-    pub(crate) dropped: IntCounter,
+    pub(crate) dropped: Unqueued,
     /// The items that were discarded because no endpoint was configured.
     discarded_items: AtomicU64,
 }
 
+/// Counts the data that reaches no queue.
+#[derive(Clone)]
+pub(crate) struct Unqueued {
+    batches: IntCounter,
+    account: Account,
+}
+
+impl Unqueued {
+    pub fn new(metrics: &self_metrics::Metrics) -> Result<Self, self_metrics::Error> {
+        Ok(Self { batches: component::dropped(metrics)?, account: metrics.account().clone() })
+    }
+
+    pub fn record<S: Owned>(&self, data: &S::OwnedData) {
+        let items = S::ITEMS_BY_KIND[S::kind_index(S::kind(data))];
+        self.batches.inc();
+        self.account.add(AccountEntry::lost(items, LossCause::Stopped), S::count(data) as u64);
+    }
+
+    /// Returns the number of batches.
+    #[cfg(test)]
+    pub fn get(&self) -> u64 {
+        self.batches.get()
+    }
+}
+
 impl<S: Owned> Outputs<S> {
-    pub(crate) fn new(dropped: IntCounter) -> Arc<Self> {
+    pub(crate) fn new(dropped: Unqueued) -> Arc<Self> {
         Arc::new(Self { consumers: ArcSwap::default(), dropped, discarded_items: AtomicU64::new(0) })
     }
 
@@ -38,7 +63,7 @@ impl<S: Owned> Consume<S> for Outputs<S> {
     fn consume(&self, data: S::OwnedData) {
         let consumers = self.consumers.load();
         let Some((last, others)) = consumers.split_last() else {
-            self.dropped.inc();
+            self.dropped.record::<S>(&data);
             self.discarded_items.fetch_add(S::count(&data) as u64, Ordering::Relaxed);
 
             // A source would otherwise send the data again, also to its other receivers.

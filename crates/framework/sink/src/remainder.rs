@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use delivery::DeadLetters;
 use delivery::DrainResult;
+use self_metrics::LossCause;
+
+use crate::account::EndpointAccount;
 
 const CONSEQUENCE: &str = "what is on disk is lost unless the node starts again with the same storage path";
 
@@ -24,6 +27,7 @@ pub(crate) struct Remainder {
     pub unit: &'static str,
     pub amount: Amount,
     pub dead_letters: Arc<DeadLetters>,
+    pub account: EndpointAccount,
 }
 
 impl Remainder {
@@ -38,6 +42,12 @@ impl Drop for Remainder {
         let unit = self.unit;
 
         let dead_letters = self.dead_letters.items();
+        let (lost, on_disk) = match self.amount {
+            Amount::AtMost(rows) => (0, rows),
+            Amount::Final(DrainResult { lost, on_disk }) => (lost, on_disk),
+        };
+        self.account.lose(LossCause::Stopped, lost);
+        self.account.lose(LossCause::LeftBehind, on_disk + dead_letters);
         if dead_letters > 0 {
             tracing::error!(
                 remote_name = self.name,

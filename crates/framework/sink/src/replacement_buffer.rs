@@ -7,8 +7,9 @@ use std::time::Duration;
 use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl, Visitor};
 use model::{Receipt, Rejection};
 use parking_lot::Mutex;
-use prometheus::IntCounter;
 use tokio::time::Instant;
+
+use crate::outputs::Unqueued;
 
 /// An endpoint that has not started in this time counts as full, so that senders stop waiting for it. The
 /// longest regular wait is for the transfer of an impaired endpoint's backlog.
@@ -20,7 +21,7 @@ pub(crate) struct ReplacementBuffer<S: Owned> {
     /// The maximum number of buffered rows.
     max_rows: usize,
     /// Counts the data that is dropped because the buffer is full.
-    dropped: IntCounter,
+    dropped: Unqueued,
     created_at: Instant,
 }
 
@@ -54,7 +55,7 @@ impl<S: Owned> Buffered<S> {
 }
 
 impl<S: Owned> ReplacementBuffer<S> {
-    pub(crate) fn new(max_rows: usize, dropped: IntCounter) -> Arc<Self> {
+    pub(crate) fn new(max_rows: usize, dropped: Unqueued) -> Arc<Self> {
         Arc::new(Self {
             state: Mutex::new(State::Buffering { buffered: Vec::new(), rows: 0 }),
             max_rows,
@@ -93,7 +94,7 @@ impl<S: Owned> ReplacementBuffer<S> {
         }
 
         for (data, receipt) in buffered.drain(..).filter_map(Buffered::data) {
-            self.dropped.inc();
+            self.dropped.record::<S>(&data);
             dispose(data, receipt);
         }
     }
@@ -128,7 +129,7 @@ impl<S: Owned> Consume<S> for ReplacementBuffer<S> {
         match &mut *self.state.lock() {
             // As with a full queue, the source must not send the data to its other receivers again.
             State::Buffering { rows, .. } if is_futile || *rows + count > self.max_rows => {
-                self.dropped.inc();
+                self.dropped.record::<S>(&data);
                 receipt.reject(&Rejection::overflow("the endpoint has not started"));
                 S::acknowledge(data);
             }
@@ -180,7 +181,7 @@ mod tests {
 
     #[test]
     fn successor_receives_buffered_and_later_data_in_order() {
-        let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
+        let dropped = Unqueued::new(&self_metrics::Metrics::detached()).unwrap();
         let buffer = ReplacementBuffer::<Samples>::new(2, dropped.clone());
         let successor = MockQueue::default();
         buffer.for_each_queue((), |queue| queue.pause(7));
@@ -229,7 +230,7 @@ mod tests {
             let results = results.clone();
             Receipt::new(move |is_acknowledged| results.lock().push(is_acknowledged))
         };
-        let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
+        let dropped = Unqueued::new(&self_metrics::Metrics::detached()).unwrap();
         let buffer = ReplacementBuffer::<Tracked>::new(1, dropped.clone());
 
         buffer.consume(receipt());
@@ -247,7 +248,7 @@ mod tests {
 
     #[test]
     fn data_for_endpoint_that_never_started_is_counted_as_dropped() {
-        let dropped = IntCounter::new("dropped", "Dropped.").unwrap();
+        let dropped = Unqueued::new(&self_metrics::Metrics::detached()).unwrap();
         let buffer = ReplacementBuffer::<Samples>::new(10, dropped.clone());
         buffer.for_each_queue((), |queue| queue.pause(1));
         buffer.consume(samples(1, 1, &[0.0]));

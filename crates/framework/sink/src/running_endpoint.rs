@@ -4,10 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ClassifiedError, EndpointCondition, ProbeEffect, Stop};
+use component::EndpointReport;
+use component::{ClassifiedError, EndpointCondition, Stop};
 use delivery::{DrainResult, FINAL_RESPONSE_TIMEOUT, HeavyRejection, Payload as _, Status};
 use model::flow::Consume;
+use self_metrics::{Fate, LossCause};
 
+use crate::account::{EndpointAccount, deleted_letters};
 use crate::idle_probe::IdleProbe;
 use crate::names::EndpointIdentity;
 use crate::queue_dirs;
@@ -26,6 +29,7 @@ pub(crate) struct RunningEndpoint<W: Writer> {
     pub delivery: W::Delivery,
     pub consumer: Arc<dyn Consume<W::Output>>,
     pub idle_probe: IdleProbe,
+    pub account: EndpointAccount,
 }
 
 impl<W: Writer> RunningEndpoint<W> {
@@ -39,6 +43,7 @@ impl<W: Writer> RunningEndpoint<W> {
             dir: self.dir,
             unit: W::Payload::ROW_NAME,
             dead_letters: self.delivery.dead_letters(),
+            account: self.account,
             amount: Amount::AtMost(status.disk_samples + status.pending_samples as u64),
         };
 
@@ -65,19 +70,22 @@ impl<W: Writer> RunningEndpoint<W> {
             W::Payload::ROW_NAME
         );
         let undelivered = self.delivery.exit();
-        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
+        let log_fields =
+            EndpointLogFields { remote_name: &self.name, account: &self.account, dir: &self.dir };
         log_fields.report(undelivered.await, &advice);
     }
 
     /// Sends until the deadline, and logs `advice` if data is lost or remains on disk.
     pub async fn drain(self, deadline: Duration, advice: &str) {
-        let log_fields = EndpointLogFields::new(&self.name, &self.endpoint, &self.dir);
+        let log_fields =
+            EndpointLogFields { remote_name: &self.name, account: &self.account, dir: &self.dir };
         log_fields.report(self.delivery.shutdown(deadline).await, advice);
     }
 
     /// Stops immediately and moves the disk queue to the successor's directory.
     pub async fn stop_for_successor(self, successor: &Path) {
         let DrainResult { lost, on_disk } = self.delivery.shutdown(Duration::ZERO).await;
+        self.account.lose(LossCause::Stopped, lost);
         let moved = if self.dir == successor {
             Ok(())
         } else {
@@ -112,12 +120,12 @@ impl<W: Writer> RunningEndpoint<W> {
 
         let error = status.error();
         if status.is_failing() {
-            return Some(EndpointError::failing(error, ProbeEffect::Fails));
+            return Some(EndpointError::failing(error));
         }
 
         // An impaired endpoint has no failing requests once its node has no targets.
         if let Some(cause) = self.delivery.impairment().and_then(|impairment| impairment.cause()) {
-            return Some(EndpointError::failing(cause, ProbeEffect::Fails));
+            return Some(EndpointError::failing(cause));
         }
 
         // A few rejected series are routine with many receivers, and the other data arrives normally.
@@ -130,7 +138,7 @@ impl<W: Writer> RunningEndpoint<W> {
         self.delivery.stall().or_else(|| {
             let unreachable = || Some((self.idle_probe.failure()?, EndpointCondition::Failing));
             let (error, condition) = rate_limited.or(rejection).or_else(unreachable)?;
-            Some(EndpointError { error, probe: ProbeEffect::Passes, condition })
+            Some(EndpointError { error, condition })
         })
     }
 
@@ -145,16 +153,55 @@ impl<W: Writer> RunningEndpoint<W> {
         let others = Status { rejected: None, ..status.clone() }.error();
         errors.extend((!others.message.is_empty()).then_some(others));
 
-        // A restart would not help, so the share alone does not fail the probe.
-        let probe = if status.is_failing() { ProbeEffect::Fails } else { ProbeEffect::Passes };
         EndpointError {
             error: ClassifiedError::join(&errors),
-            probe,
             condition: EndpointCondition::RejectingLargeShare,
         }
     }
 
-    /// Returns what the UI and the API expose about the endpoint.
+    /// Returns the report that the API, the UI and the commands read.
+    pub fn report(&self) -> EndpointReport {
+        let status = self.delivery.status();
+        let dead_letters = self.delivery.dead_letters();
+        let failure = self.error_in(&status);
+        let losses = LossCause::ALL.into_iter().map(|cause| status.totals.get(Fate::Lost(cause)));
+        let classify = |failure: &delivery::Failure| failure.kind.error(&*failure.message);
+
+        EndpointReport {
+            name: self.name.clone(),
+            url: self.account.url.clone(),
+            items: self.account.items,
+            delivered: status.totals.get(Fate::Delivered),
+            filtered: status.totals.get(Fate::Filtered),
+            lost: losses.sum::<u64>() + deleted_letters(&dead_letters),
+            unconfirmed: status.totals.get(Fate::Lost(LossCause::Unconfirmed)),
+            pending: status.pending_samples as u64 + status.disk_samples,
+            held: status.held_samples,
+            dead_letters: dead_letters.items(),
+            disk_bytes: status.disk_bytes,
+            disk_max_bytes: status.disk_max_bytes,
+            lag: status.lag,
+            shared_lag: status.shared_lag,
+            failure: failure.map(|failure| {
+                (failure.condition, failure.error.kind.error(syntax::redact_urls(&failure.error.message)))
+            }),
+            fails_only_for_tenants: status.retries_only_tenants
+                && status.disk.is_none()
+                && status.heavy_rejection.is_none(),
+            delayed_tenants: status
+                .delayed_tenants
+                .iter()
+                .map(|(tenant, failure)| (tenant.clone(), classify(failure)))
+                .collect(),
+            last_rejection: status
+                .last_rejection
+                .as_ref()
+                .map(|(at, failure)| (at.elapsed(), classify(failure))),
+            overdue_sources: status.overdue_sources,
+        }
+    }
+
+    /// Returns what the debug info shows about the endpoint.
     pub fn state(&self) -> EndpointState {
         let status = self.delivery.status();
         let name = self.name.clone();
@@ -188,18 +235,15 @@ impl<W: Writer> RunningEndpoint<W> {
 /// The fields that identify an endpoint in log messages.
 struct EndpointLogFields<'a> {
     remote_name: &'a str,
-    url: String,
+    account: &'a EndpointAccount,
     dir: &'a Path,
 }
 
-impl<'a> EndpointLogFields<'a> {
-    fn new(remote_name: &'a str, endpoint: &impl EndpointIdentity, dir: &'a Path) -> Self {
-        Self { remote_name, url: endpoint.url().to_string(), dir }
-    }
-
+impl EndpointLogFields<'_> {
     fn report(&self, DrainResult { lost, on_disk }: DrainResult, advice: &str) {
+        self.account.lose(LossCause::Stopped, lost);
         if lost > 0 || on_disk > 0 {
-            let Self { remote_name, url, dir } = self;
+            let Self { remote_name, account: EndpointAccount { url, .. }, dir } = self;
             tracing::warn!(remote_name, url, lost, on_disk, dir = %dir.display(), "{advice}");
         }
     }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use component::{
     BuildError, ClassifiedError, Component, Context, EndpointCondition, EndpointFailure, ErrorKind, Event,
-    Footprint, HealthCause, ProbeEffect, Receiver, RunError, Setup, Stop, UnstableFeature,
+    Footprint, HealthCause, Receiver, RunError, Setup, Stop, UnstableFeature,
 };
 use delivery::{
     DeadLetterRegistry, DeadLetters, DrainResult, EndpointId, FINAL_RESPONSE_TIMEOUT, Payload, Status,
@@ -23,10 +23,12 @@ use syntax::{Block, Stability};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::account::EndpointAccount;
 use crate::footprint::{declare_client, declare_url};
 use crate::idle_probe::{ConnectionCheck, IdleProbe};
 use crate::names::{EndpointIdentity, assign_names, match_successors};
 use crate::outputs::Outputs;
+use crate::outputs::Unqueued;
 use crate::queue_dirs;
 use crate::rejected_ratio::RejectedRatio;
 use crate::replacement_buffer::ReplacementBuffer;
@@ -96,6 +98,16 @@ pub trait Writer: Sized + Send + Sync + 'static {
 
     /// Returns the configured endpoints.
     fn endpoints(arguments: &Self::Arguments) -> Vec<Self::Endpoint>;
+
+    /// Returns the name of the items that an endpoint sends.
+    fn items(_endpoint: &Self::Endpoint) -> &'static str {
+        Self::Payload::ROW_NAME
+    }
+
+    /// Returns the address of an endpoint as the user has written it, without credentials.
+    fn display_url(endpoint: &Self::Endpoint) -> String {
+        endpoint.url().to_string()
+    }
 
     /// Returns the HTTP client settings of an endpoint.
     fn client(endpoint: &Self::Endpoint) -> (&HttpClientConfig, Option<&CloudAuthConfig>);
@@ -190,8 +202,6 @@ pub trait RunningDelivery: Send + 'static {
 pub struct EndpointError {
     /// The cause.
     pub error: ClassifiedError,
-    /// Whether `/-/healthy` fails.
-    pub probe: ProbeEffect,
     /// Selects the summary in the list of problems.
     pub condition: EndpointCondition,
 }
@@ -199,8 +209,8 @@ pub struct EndpointError {
 impl EndpointError {
     /// Returns the error of an endpoint that cannot deliver.
     #[must_use]
-    pub const fn failing(error: ClassifiedError, probe: ProbeEffect) -> Self {
-        Self { error, probe, condition: EndpointCondition::Failing }
+    pub const fn failing(error: ClassifiedError) -> Self {
+        Self { error, condition: EndpointCondition::Failing }
     }
 }
 
@@ -256,7 +266,7 @@ impl<W: Writer> Component for WriterComponent<W> {
     }
 
     fn build(arguments: W::Arguments, setup: &Setup) -> Result<(Self, W::Exports), BuildError> {
-        let outputs = Outputs::new(component::dropped(setup.metrics()).map_err(BuildError::new)?);
+        let outputs = Outputs::new(Unqueued::new(setup.metrics()).map_err(BuildError::new)?);
         let (writer, input) = W::new(&arguments, setup, outputs.clone())?;
         let receiver = setup.receiver();
         receiver.fill_terminal(input, setup);
@@ -355,6 +365,7 @@ impl<W: Writer> WriterComponent<W> {
                     self.endpoints.iter_mut().for_each(RunningEndpoint::tick);
                     self.rejected_ratio.update(self.endpoints.iter().filter_map(RunningEndpoint::heavy_rejection));
                     self.fail_if_crashed(context.setup());
+                    context.setup().endpoints().set(self.endpoints.iter().map(RunningEndpoint::report).collect());
                     self.report_health(context.setup(), orphan_warning.get());
                 }
                 Some(_) = self.draining.join_next() => {}
@@ -383,7 +394,13 @@ impl<W: Writer> WriterComponent<W> {
         let sibling = self.endpoints.iter().find(|running| running.shares_receiver_with(&endpoint));
         let idle_probe = IdleProbe::new(connection_check, sibling.map(|running| &running.idle_probe));
 
-        Ok(RunningEndpoint { name, endpoint, dir, delivery, consumer, idle_probe })
+        let account = EndpointAccount {
+            account: setup.metrics().account().clone(),
+            items: W::items(&endpoint),
+            url: W::display_url(&endpoint),
+        };
+        account.follow(&name, &delivery.status().totals, delivery.dead_letters());
+        Ok(RunningEndpoint { name, endpoint, dir, delivery, consumer, idle_probe, account })
     }
 
     /// Applies new arguments, unless an HTTP client cannot be built for one of their endpoints. This is
@@ -520,7 +537,8 @@ impl<W: Writer> WriterComponent<W> {
         let Some(index) = self.endpoints.iter().position(is_due) else { return };
 
         self.writer.flush();
-        let RunningEndpoint { name, endpoint, delivery, consumer, .. } = self.endpoints.remove(index);
+        let RunningEndpoint { name, endpoint, delivery, consumer, account, .. } =
+            self.endpoints.remove(index);
         let buffer = ReplacementBuffer::new(W::MAX_BUFFERED_ROWS, self.outputs.dropped.clone());
         self.buffers.push((name.clone(), buffer.clone()));
         self.update_routes();
@@ -529,6 +547,7 @@ impl<W: Writer> WriterComponent<W> {
         // Holding the impairment keeps the node from taking targets during the restart.
         let _impairment = delivery.impairment().cloned();
         let DrainResult { lost, .. } = delivery.evacuate().await;
+        account.lose(self_metrics::LossCause::Stopped, lost);
         if lost > 0 {
             let unit = W::Payload::ROW_NAME;
             tracing::warn!(
@@ -613,7 +632,6 @@ impl<W: Writer> WriterComponent<W> {
 
         let failing: Vec<_> =
             self.endpoints.iter().filter_map(|endpoint| Some((&endpoint.name, endpoint.error()?))).collect();
-        let probe = failing.iter().map(|(_, failure)| failure.probe).fold(ProbeEffect::Passes, Ord::max);
         let failures: Vec<_> = failing
             .iter()
             .map(|(name, failure)| EndpointFailure {
@@ -635,7 +653,7 @@ impl<W: Writer> WriterComponent<W> {
         match orphan_warning {
             _ if is_rejected => setup.health().unhealthy(error),
             _ if !errors.is_empty() => {
-                setup.health().unhealthy_with(HealthCause::Endpoints(failures), probe, error)
+                setup.health().unhealthy_because(HealthCause::Endpoints(failures), error)
             }
             _ if self.configured_count == 0 => setup.health().degraded(format!(
                 "no endpoint is configured, so all {} are discarded ({} so far); add an `endpoint` block with \

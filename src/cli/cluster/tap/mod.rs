@@ -82,7 +82,7 @@ impl Tap {
             result => result?,
         };
         print_stderr(format_args!(
-            "Showing a sample of the items of {} on this node. Press Ctrl-C to stop.",
+            "Showing a sample of the items of {}. Press Ctrl-C to stop.",
             printable(&self.component)
         ));
 
@@ -95,16 +95,18 @@ impl Tap {
 
         printer.note_skipped();
         if result.is_ok() && printer.printed == 0 {
-            print_stderr(
-                "No item was seen. Wait for a whole scrape interval, or try another node or filter.",
-            );
+            print_stderr("No item was seen. Wait for a whole scrape interval, or try another filter.");
         }
         result
     }
 
     fn path(&self) -> String {
         let filter: String = byte_serialize(self.filter.as_deref().unwrap_or_default().as_bytes()).collect();
-        format!("/api/v1/debug/{}?q={filter}&show={}", encode_id(&self.component), self.show.as_str())
+        format!(
+            "/api/v1/debug/{}?q={filter}&show={}&warnings=true",
+            encode_id(&self.component),
+            self.show.as_str()
+        )
     }
 }
 
@@ -168,6 +170,11 @@ impl<'a> Printer<'a> {
 
             let json: Value = serde_json::from_slice(&std::mem::take(&mut self.partial_line))
                 .context("--server sent an unexpected response")?;
+            if let Some(warning) = json["warning"].as_str() {
+                print_stderr(format_args!("Warning: {}", printable(warning)));
+                continue;
+            }
+
             let event: Event = decode(&json)?;
 
             self.skipped = event.skipped;

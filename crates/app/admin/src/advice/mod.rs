@@ -25,6 +25,14 @@ pub(crate) const SCRAPE_LIMIT: &str =
 pub(crate) const UNREAD_FILE: &str = "Check __path__, and that the file is mounted if the collector runs in a \
      container. A file that appears later is read then.";
 
+/// The advice for dead letters.
+pub(crate) const DEAD_LETTERS: &str = "Fix the cause that the backend names, then run collector queue replay. \
+    collector queue dead-letters lists their sources.";
+
+/// The advice for dead letters that are still retried.
+pub(crate) const RETRIED_LETTERS: &str = "They are retried for an hour. Check the backend's log for the cause, \
+    and after that time run collector queue replay.";
+
 /// The remedy that writers append to every status 401.
 const CREDENTIALS_HINT: &str = ": check the endpoint's credentials";
 

@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use scrape::FailureKind;
 use scrape::{Target, TargetStatus};
 use serde::{Deserialize, Serialize};
 
 use crate::advice;
+use crate::api::diagnosis::query::{NAMESPACE, POD, first_of};
 use crate::api::listing;
 
 /// The number of reasons that are kept for a component. The targets page lists all of them.
@@ -20,35 +22,56 @@ const MAX_NAME_CHARS: usize = 100;
 pub(crate) struct FailureCause {
     /// The number of targets.
     pub targets: u64,
-    /// The first [`MAX_NAMES`] of their `instance` labels.
+    /// The first [`MAX_NAMES`] of their names: the pod with its namespace, or else the `instance` label.
     pub names: BTreeSet<String>,
     /// The error of one of them, without its address.
     pub error: String,
     /// A remedy, if the error is recognized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub advice: Option<String>,
+    /// The HTTP status of their responses, if that is the reason.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub status: Option<u16>,
+    /// Whether they respond, but exceed a limit of their job.
+    #[serde(default, rename = "exceedsLimit")]
+    pub exceeds_limit: bool,
+    /// The nodes that scrape them.
+    #[serde(default)]
+    pub nodes: BTreeSet<String>,
+    /// When the first of them went down.
+    #[serde(default, rename = "sinceMs")]
+    pub since_ms: Option<u64>,
 }
 
 impl FailureCause {
     /// Returns the reason for which a target is down.
-    pub fn of_target(target: &Target, status: &TargetStatus) -> Self {
+    pub fn of_target(node: &str, target: &Target, status: &TargetStatus) -> Self {
         let advice = status.failure_kind.and_then(advice::for_scrape);
 
         // The address may be that of a proxy, such as the API server or an exporter.
-        let name = target.labels.get("instance").unwrap_or_else(|| target.address());
-        let name: String = syntax::redact_urls(name).chars().take(MAX_NAME_CHARS).collect();
+        let discovered = target.discovered.to_builder();
+        let name = match first_of(&discovered, &NAMESPACE).zip(first_of(&discovered, &POD)) {
+            Some((namespace, pod)) => format!("{namespace}/{pod}"),
+            None => target.labels.get("instance").unwrap_or_else(|| target.address()).to_owned(),
+        };
+        let name: String = syntax::redact_urls(&name).chars().take(MAX_NAME_CHARS).collect();
 
         Self {
             targets: 1,
             names: BTreeSet::from([name]),
             error: listing::cause(&target.url, &status.last_error),
             advice: advice.map(str::to_owned),
+            status: if let Some(FailureKind::Status(code)) = status.failure_kind { Some(code) } else { None },
+            exceeds_limit: status.failure_kind == Some(FailureKind::LimitExceeded),
+            nodes: BTreeSet::from([node.to_owned()]),
+            since_ms: u64::try_from(status.health_changed_at).ok(),
         }
     }
 
     /// Errors contain details such as sample counts, so those with the same remedy count as one reason.
     fn is_same(&self, other: &Self) -> bool {
-        self.advice == other.advice && (self.advice.is_some() || self.error == other.error)
+        (&self.advice, self.status) == (&other.advice, other.status)
+            && (self.advice.is_some() || self.error == other.error)
     }
 }
 
@@ -57,6 +80,8 @@ pub(crate) fn extend(causes: &mut Vec<FailureCause>, added: impl IntoIterator<It
     for cause in added {
         if let Some(known) = causes.iter_mut().find(|known| known.is_same(&cause)) {
             known.targets += cause.targets;
+            known.nodes.extend(cause.nodes);
+            known.since_ms = known.since_ms.into_iter().chain(cause.since_ms).min();
 
             // Keeping the lowest names makes them the same in all jobs that scrape these targets.
             known.names.extend(cause.names);
@@ -85,7 +110,7 @@ mod tests {
             failure_kind,
             ..TargetStatus::default()
         };
-        FailureCause::of_target(&target.unwrap(), &status)
+        FailureCause::of_target("node", &target.unwrap(), &status)
     }
 
     #[test]

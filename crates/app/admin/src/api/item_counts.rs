@@ -7,7 +7,8 @@ use crate::topology::{ItemKind, Topology};
 use crate::ui::number;
 
 /// The numbers of items since a stream started.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, serde::Deserialize, PartialEq, Eq, serde::Serialize)]
+#[serde(default)]
 pub(crate) struct ItemCounts {
     /// `None` for a source.
     received: Option<u64>,
@@ -28,6 +29,17 @@ impl ItemCounts {
                 received.saturating_sub(self.shown_inputs)
             }
             _ => self.forwarded.unwrap_or_default().saturating_sub(self.shown_outputs),
+        }
+    }
+
+    /// Adds the counts of another node.
+    pub fn plus(self, other: Self) -> Self {
+        let sum = |own: Option<u64>, other| own.into_iter().chain(other).reduce(u64::saturating_add);
+        Self {
+            received: sum(self.received, other.received),
+            forwarded: sum(self.forwarded, other.forwarded),
+            shown_inputs: self.shown_inputs + other.shown_inputs,
+            shown_outputs: self.shown_outputs + other.shown_outputs,
         }
     }
 

@@ -1,5 +1,5 @@
-//! `/api/v1/cluster/log-sources`: the files, containers and other logs that the nodes read. The list is built
-//! from the debug information of the components for each request.
+//! `/api/v1/cluster/log-sources`: the files, containers and other logs that the nodes read. The components
+//! report them for each request.
 
 use std::cmp::{Ordering, Reverse};
 use std::time::Duration;
@@ -9,11 +9,11 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
 use component::HealthState;
+use component::{ErrorKind, SourceReport};
 use futures_util::future::join_all;
 use runtime::ComponentInfo;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use syntax::{FromValue, Statement};
 
 use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, bad_request, respond_on_data_runtime, success_with_warnings};
@@ -25,7 +25,7 @@ const DEFAULT_LIMIT: usize = 100;
 pub(crate) const MAX_LISTED: usize = 5_000;
 /// How long the list of problems waits for the files of a component, which is busy under backpressure.
 const NAMED_FILES_TIMEOUT: Duration = Duration::from_millis(250);
-/// The components that list their logs in `targets_info` blocks.
+/// The components that report their logs.
 const COMPONENTS: [&str; 8] = [
     "loki.source.cloudflare",
     "loki.source.docker",
@@ -84,6 +84,11 @@ pub(crate) struct LogSource {
     pub state: LogSourceState,
     /// Empty unless the state is [`LogSourceState::Failed`].
     pub error: String,
+    #[serde(skip)]
+    pub error_kind: ErrorKind,
+    /// What `labels` shows. It is known only on the node that reads the log.
+    #[serde(skip)]
+    pub label_set: Option<model::Labels>,
     /// Known only for open files that are not compressed.
     pub unread_bytes: Option<u64>,
     /// When a file was last read, or the timestamp of the newest line that was read from another log.
@@ -91,34 +96,27 @@ pub(crate) struct LogSource {
 }
 
 impl LogSource {
-    /// Reads a `targets_info` block, which omits the attributes that have their default value.
-    fn from_block(node: &str, component: &str, block: &[Statement]) -> Self {
-        // Files and remote logs use different names, as in Alloy.
-        let text = |names: [&str; 2]| {
-            names.into_iter().find_map(|name| attribute::<String>(block, name)).unwrap_or_default()
+    fn new(node: &str, component: &str, report: SourceReport) -> Self {
+        let state = match report {
+            SourceReport { error: Some(_), .. } => LogSourceState::Failed,
+            SourceReport { is_missing: true, .. } => LogSourceState::Missing,
+            SourceReport { is_running: true, .. } => LogSourceState::Reading,
+            _ => LogSourceState::Inactive,
         };
-        let is_set = |name: &str| attribute::<bool>(block, name).unwrap_or_default();
-
-        let error = text(["error", "last_error"]);
-        let state = if !error.is_empty() {
-            LogSourceState::Failed
-        } else if is_set("is_missing") {
-            LogSourceState::Missing
-        } else if is_set("is_running") {
-            LogSourceState::Reading
-        } else {
-            LogSourceState::Inactive
-        };
+        let error = report.error.unwrap_or_default();
+        let label_set = report.labels.as_ref().map(scrape::redact_labels);
 
         Self {
             node: node.to_owned(),
             component: component.to_owned(),
-            name: text(["path", "id"]),
-            labels: attribute(block, "labels").unwrap_or_default(),
+            name: scrape::redact_value(&report.name).into_owned(),
+            labels: label_set.as_ref().map(ToString::to_string).unwrap_or_default(),
+            label_set,
             state,
-            error,
-            unread_bytes: attribute(block, "unread_bytes"),
-            last_read_ms: attribute(block, "last_read_ms"),
+            error: syntax::redact_urls(&error.message).into_owned(),
+            error_kind: error.kind,
+            unread_bytes: report.unread_bytes,
+            last_read_ms: Some(report.last_read_ms).filter(|time| *time > 0),
         }
     }
 
@@ -132,13 +130,6 @@ impl LogSource {
     fn identity(&self) -> [&String; 4] {
         [&self.name, &self.component, &self.node, &self.labels]
     }
-}
-
-fn attribute<T: FromValue>(body: &[Statement], wanted: &str) -> Option<T> {
-    body.iter().find_map(|statement| match statement {
-        Statement::Attribute { name, value } if name == wanted => T::from_value(value).ok(),
-        _ => None,
-    })
 }
 
 /// Selects log sources. It is also the peer request. Empty fields select all.
@@ -244,27 +235,18 @@ pub(crate) async fn local(api: &Api, filter: &LogSourceFilter) -> LogSourceListi
 }
 
 async fn of_component(api: &Api, id: String, filter: &LogSourceFilter) -> LogSourceListing {
-    let debug_info = api.controller.component(&id).await.map(|detail| detail.debug_info).unwrap_or_default();
+    let reports = api.controller.log_sources(&id).await;
 
     let mut listing = LogSourceListing::default();
-    if debug_info.is_empty() {
+    if reports.is_none() {
         let node = &api.name;
         listing
             .warnings
             .push(format!("{id} on {node} is busy or not running, so its sources are not listed"));
     }
 
-    for statement in &debug_info {
-        if let Statement::Block { name, body, .. } = statement
-            && name == "targets_info"
-        {
-            let source = LogSource::from_block(&api.name, &id, body);
-            if filter.matches(&source) {
-                listing.add(source);
-            }
-        }
-    }
-
+    let sources = reports.into_iter().flatten().map(|report| LogSource::new(&api.name, &id, report));
+    sources.filter(|source| filter.matches(source)).for_each(|source| listing.add(source));
     listing.keep_first(filter.rows);
     listing
 }
@@ -290,21 +272,10 @@ pub(crate) async fn unread_named_files(api: &Api) -> Vec<LogSource> {
 }
 
 async fn unread_named_file(api: &Api, id: String) -> Option<LogSource> {
-    let detail = tokio::time::timeout(NAMED_FILES_TIMEOUT, api.controller.component(&id)).await.ok()??;
-
-    for statement in &detail.debug_info {
-        if let Statement::Block { name, body, .. } = statement
-            && name == "targets_info"
-        {
-            let source = LogSource::from_block(&api.name, &id, body);
-            if matches!(source.state, LogSourceState::Failed | LogSourceState::Missing)
-                && detail.original.contains(&syntax::quoted(&source.name))
-            {
-                return Some(source);
-            }
-        }
-    }
-    None
+    let reports = tokio::time::timeout(NAMED_FILES_TIMEOUT, api.controller.log_sources(&id)).await.ok()??;
+    let unread = reports.into_iter().filter(|report| report.error.is_some() || report.is_missing);
+    let named = unread.filter(|report| api.controller.block_contains(&id, &syntax::quoted(&report.name)));
+    named.map(|report| LogSource::new(&api.name, &id, report)).min_by(|a, b| a.name.cmp(&b.name))
 }
 
 /// Lists a node's log sources.
@@ -395,26 +366,26 @@ fn parse_query(query: &str) -> Result<(LogSourceFilter, usize), String> {
 
 #[cfg(test)]
 mod tests {
-    use syntax::{ToValue as _, Value};
 
     use super::*;
 
-    fn source(attributes: Vec<(&str, Value)>) -> LogSource {
-        let block: Vec<Statement> =
-            attributes.into_iter().map(|(name, value)| Statement::attribute(name, value)).collect();
-        LogSource::from_block("node", "loki.source.file.a", &block)
-    }
-
     fn file(path: &str, unread_bytes: u64) -> LogSource {
-        source(vec![
-            ("path", path.to_value()),
-            ("is_running", true.to_value()),
-            ("unread_bytes", unread_bytes.to_value()),
-        ])
+        let report = SourceReport {
+            name: path.to_owned(),
+            is_running: true,
+            unread_bytes: Some(unread_bytes),
+            ..SourceReport::default()
+        };
+        LogSource::new("node", "loki.source.file.a", report)
     }
 
     fn failed_pod() -> LogSource {
-        source(vec![("id", "shop/cart:app:1".to_value()), ("last_error", "403 Forbidden".to_value())])
+        let report = SourceReport {
+            name: "shop/cart:app:1".to_owned(),
+            error: Some("403 Forbidden".into()),
+            ..SourceReport::default()
+        };
+        LogSource::new("node", "loki.source.kubernetes.a", report)
     }
 
     #[test]

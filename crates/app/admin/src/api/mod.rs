@@ -1,6 +1,5 @@
 //! The handlers of the HTTP API, and the peer requests that collect their data from the cluster.
 
-mod backlog;
 pub(crate) mod cardinality;
 pub(crate) mod components;
 pub(crate) mod configuration;
@@ -27,11 +26,13 @@ pub(crate) mod origin;
 pub(crate) mod overview;
 pub(crate) mod ownership;
 pub(crate) mod peer_query;
+pub(crate) mod peer_taps;
 pub(crate) mod playground;
 pub(crate) mod pprof;
 pub(crate) mod problems;
 mod process_limits;
 pub(crate) mod rates;
+pub(crate) mod records;
 pub(crate) mod scale;
 pub(crate) mod selector;
 pub(crate) mod simulate;

@@ -81,10 +81,10 @@ async fn node_loads(api: &Api) -> Vec<Option<Load>> {
 /// Returns the lag of an endpoint. It is unknown until the first delivery, because a process that starts
 /// during an outage inherits a backlog of any age.
 fn assumed_lag_seconds(endpoint: &EndpointStatus) -> u64 {
-    if endpoint.sent_samples == 0 && endpoint.waiting_samples > 0 {
+    if endpoint.report.delivered == 0 && endpoint.report.pending > 0 {
         return u64::MAX;
     }
-    endpoint.behind_seconds.unwrap_or(0)
+    endpoint.report.lag.as_secs()
 }
 
 #[cfg(test)]
@@ -93,13 +93,11 @@ mod tests {
 
     #[test]
     fn backlog_counts_as_lag_until_the_first_delivery() {
-        let lag = |sent_samples, waiting_samples, behind_seconds| {
-            assumed_lag_seconds(&EndpointStatus {
-                sent_samples,
-                waiting_samples,
-                behind_seconds,
-                ..EndpointStatus::default()
-            })
+        let lag = |delivered, pending, seconds: Option<u64>| {
+            let lag = Duration::from_secs(seconds.unwrap_or(0));
+            let report =
+                component::EndpointReport { delivered, pending, lag, ..component::EndpointReport::default() };
+            assumed_lag_seconds(&EndpointStatus { report, ..EndpointStatus::default() })
         };
 
         assert_eq!(lag(0, 500, None), u64::MAX);

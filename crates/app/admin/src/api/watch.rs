@@ -9,7 +9,9 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
+use component::Tap;
 use component::{OutcomeFilter, RelabelRules, TapEvent, TapFilter};
+use futures_util::FutureExt;
 use futures_util::{Stream, StreamExt as _};
 use model::Item;
 use model::labels::METRIC_NAME;
@@ -24,6 +26,7 @@ use crate::Api;
 use crate::access::{Caller, Denial, Right};
 use crate::api::item_counts::{ItemCounter, ItemCounts};
 use crate::api::origin;
+use crate::api::peer_taps::{self, PeerUpdate};
 
 /// The terminator of each item in Alloy's stream (`internal/web/api/api.go`, `liveDebugging`).
 pub(crate) const ALLOY_ITEM_TERMINATOR: &str = "|;|";
@@ -33,13 +36,15 @@ pub(crate) static VIEWERS: Semaphore = Semaphore::const_new(20);
 pub(crate) const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The query of a request.
-#[derive(Deserialize, Default)]
+#[derive(Clone, Deserialize, Default, serde::Serialize)]
 #[serde(default)]
 pub(crate) struct DebugQuery {
     /// Part of a line or label.
     pub q: String,
     /// `changed` or `dropped`; everything if empty.
     pub show: String,
+    /// Whether the JSON stream names the nodes whose items it lacks.
+    warnings: bool,
     /// Alloy's parameter. It is ignored, because the stream is always rate-limited.
     #[serde(rename = "sampleProb")]
     _sample_prob: String,
@@ -81,26 +86,34 @@ pub(crate) enum DebugRejection {
     InvalidQuery(String),
 }
 
+impl std::fmt::Display for DebugRejection {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Self::Denied(_) => "Access is denied.",
+            Self::UnknownComponent => "The component does not exist or is not running.",
+            Self::NoData => "No data passes through this component.",
+            Self::TooManyViewers => "Too many concurrent viewers.",
+            Self::InvalidQuery(error) => error,
+        })
+    }
+}
+
 impl IntoResponse for DebugRejection {
     fn into_response(self) -> Response {
-        let (status, text) = match self {
+        let status = match self {
             Self::Denied(denial) => return denial.into_response(),
-            Self::UnknownComponent => {
-                (StatusCode::NOT_FOUND, "The component does not exist or is not running.\n".to_owned())
-            }
-            Self::NoData => (StatusCode::NOT_FOUND, "No data passes through this component.\n".to_owned()),
-            Self::TooManyViewers => {
-                (StatusCode::SERVICE_UNAVAILABLE, "Too many concurrent viewers.\n".to_owned())
-            }
-            Self::InvalidQuery(error) => (StatusCode::BAD_REQUEST, error + "\n"),
+            Self::UnknownComponent | Self::NoData => StatusCode::NOT_FOUND,
+            Self::TooManyViewers => StatusCode::SERVICE_UNAVAILABLE,
+            Self::InvalidQuery(_) => StatusCode::BAD_REQUEST,
         };
-        (status, text).into_response()
+        (status, format!("{self}\n")).into_response()
     }
 }
 
 /// An observed item, with the effects of the component's rules.
 pub(crate) struct DebugEvent {
     pub at: SystemTime,
+    pub node: String,
     pub observation: TapEvent,
     pub steps: Vec<origin::Step>,
 }
@@ -111,9 +124,11 @@ pub(crate) enum DebugMessage {
     Item { event: Box<DebugEvent>, skipped: u64 },
     /// The totals, at most once a second and only if they have changed.
     Counts(ItemCounts),
+    /// Why the items of a node are missing.
+    Warning(String),
 }
 
-/// Streams a component's data until the component or the process stops.
+/// Streams a component's data on all nodes, until it stops on this one.
 pub(crate) fn watch(
     api: &Api,
     id: &str,
@@ -121,80 +136,136 @@ pub(crate) fn watch(
     caller: Caller,
 ) -> Result<impl Stream<Item = DebugMessage> + use<>, DebugRejection> {
     caller.require(Right::ReadTelemetry, &api.controller).map_err(DebugRejection::Denied)?;
-    let filter = query.into_filter()?;
-    let tap = api.controller.tap(id).ok_or(DebugRejection::UnknownComponent)?;
-    if !tap.is_supported() {
-        return Err(DebugRejection::NoData);
-    }
-    let Ok(permit) = VIEWERS.try_acquire() else { return Err(DebugRejection::TooManyViewers) };
+    let local = Subscription::open(api, id, query.clone())?;
 
-    let counter = ItemCounter::start(&api.controller, id, tap.clone());
     let mut ticks = tokio::time::interval(SHUTDOWN_POLL_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-
-    // The first items of a scrape would use up the rate limit, so dropped items get a limit of their own.
-    let drop_filter = TapFilter { text: filter.text.clone(), outcome: OutcomeFilter::Dropped };
-    let drop_filter = (filter.outcome == OutcomeFilter::All).then_some(drop_filter);
-
     let stream = DebugStream {
         api: api.clone(),
-        id: id.to_owned(),
         caller,
-        search_text: filter.text.clone(),
-        events: tap.subscribe(filter),
-        dropped: drop_filter.map(|filter| tap.subscribe(filter)),
-        last_counts: counter.read(),
-        counter,
+        last_counts: local.counts(),
+        local,
+        peers: peer_taps::follow(api, id, query),
+        peer_counts: ItemCounts::default(),
         ticks,
         rules: None,
-        _permit: permit,
     };
     Ok(futures_util::stream::unfold(stream, async |mut stream| Some((stream.next().await?, stream))))
 }
 
-/// The state of one viewer's stream.
-struct DebugStream {
-    api: Api,
+/// A viewer's subscription to a component of this node.
+pub(crate) struct Subscription {
     id: String,
-    caller: Caller,
-    /// The search text.
+    tap: Tap,
     search_text: String,
     events: mpsc::Receiver<TapEvent>,
     /// The source of dropped items, if the viewer has requested all outcomes.
     dropped: Option<mpsc::Receiver<TapEvent>>,
     counter: ItemCounter,
+    _permit: SemaphorePermit<'static>,
+}
+
+impl Subscription {
+    /// The caller must have checked the viewer's right.
+    pub fn open(api: &Api, id: &str, query: DebugQuery) -> Result<Self, DebugRejection> {
+        let filter = query.into_filter()?;
+        let tap = api.controller.tap(id).ok_or(DebugRejection::UnknownComponent)?;
+        if !tap.is_supported() {
+            return Err(DebugRejection::NoData);
+        }
+        let Ok(permit) = VIEWERS.try_acquire() else { return Err(DebugRejection::TooManyViewers) };
+
+        // The first items of a scrape would use up the rate limit, so dropped items get a limit of their own.
+        let drop_filter = TapFilter { text: filter.text.clone(), outcome: OutcomeFilter::Dropped };
+        let drop_filter = (filter.outcome == OutcomeFilter::All).then_some(drop_filter);
+        Ok(Self {
+            id: id.to_owned(),
+            search_text: filter.text.clone(),
+            counter: ItemCounter::start(&api.controller, id, tap.clone()),
+            events: tap.subscribe(filter),
+            dropped: drop_filter.map(|filter| tap.subscribe(filter)),
+            tap,
+            _permit: permit,
+        })
+    }
+
+    /// Whether the component has not been removed or restarted since.
+    pub fn is_current(&self, api: &Api) -> bool {
+        api.controller.tap(&self.id).is_some_and(|tap| tap.is_same(&self.tap))
+    }
+
+    pub fn counts(&self) -> ItemCounts {
+        self.counter.read()
+    }
+
+    /// Returns up to `limit` of the pending items, and skips the others.
+    pub fn take(&mut self, limit: usize) -> Vec<TapEvent> {
+        let mut events = Vec::from_iter(std::iter::from_fn(|| self.receive().now_or_never()?));
+        if events.len() > limit {
+            events.sort_by_key(|event| !event.is_dropped());
+            events.truncate(limit);
+        }
+        events.iter().for_each(|event| self.counter.count_shown(event));
+        events
+    }
+
+    /// Waits for the next item that matches. Cancel-safe.
+    async fn receive(&mut self) -> Option<TapEvent> {
+        loop {
+            let event = receive(&mut self.events, self.dropped.as_mut()).await?;
+            if matches_redacted(&event, &self.search_text) {
+                return Some(event);
+            }
+        }
+    }
+}
+
+/// The state of one viewer's stream.
+struct DebugStream {
+    api: Api,
+    caller: Caller,
+    local: Subscription,
+    peers: mpsc::Receiver<PeerUpdate>,
+    peer_counts: ItemCounts,
     last_counts: ItemCounts,
     ticks: Interval,
     /// The component's exported rules, and each rule compiled separately.
     rules: Option<(RelabelRules, Vec<Rules>)>,
-    _permit: SemaphorePermit<'static>,
 }
 
 impl DebugStream {
     async fn next(&mut self) -> Option<DebugMessage> {
         loop {
-            let event = tokio::select! {
+            let update = tokio::select! {
                 // The counts are exact only once the pending items have been shown.
                 biased;
-                event = receive(&mut self.events, self.dropped.as_mut()) => Some(event?),
+                event = self.local.receive() => {
+                    let event = event?;
+                    self.local.counter.count_shown(&event);
+                    Some(PeerUpdate::Item(self.api.name.to_string(), Box::new(event)))
+                }
+                Some(update) = self.peers.recv() => Some(update),
                 _ = self.ticks.tick() => None,
             };
 
             // A reload may have switched it off.
             self.caller.require(Right::ReadTelemetry, &self.api.controller).ok()?;
-            if self.api.phase.is_leaving() {
+            if self.api.phase.is_leaving() || !self.local.is_current(&self.api) {
                 return None;
             }
 
-            match event {
-                Some(event) if matches_redacted(&event, &self.search_text) => {
-                    self.counter.count_shown(&event);
+            match update {
+                Some(PeerUpdate::Item(node, event)) => {
                     let skipped = self.last_counts.skipped();
-                    return Some(DebugMessage::Item { event: Box::new(self.next_event(event)), skipped });
+                    return Some(DebugMessage::Item {
+                        event: Box::new(self.describe(node, *event)),
+                        skipped,
+                    });
                 }
-                Some(_) => {}
+                Some(PeerUpdate::Missing(warning)) => return Some(DebugMessage::Warning(warning)),
+                Some(PeerUpdate::Counts(counts)) => self.peer_counts = counts,
                 None => {
-                    let counts = self.counter.read();
+                    let counts = self.local.counts().plus(self.peer_counts);
                     if std::mem::replace(&mut self.last_counts, counts) != counts {
                         return Some(DebugMessage::Counts(counts));
                     }
@@ -203,17 +274,16 @@ impl DebugStream {
         }
     }
 
-    fn next_event(&mut self, events: TapEvent) -> DebugEvent {
+    fn describe(&mut self, node: String, observation: TapEvent) -> DebugEvent {
         self.refresh_rules();
         let rules = self.rules.as_ref().map(|(_, rules)| &**rules).unwrap_or_default();
-        let steps =
-            events.input.as_ref().map(|input| origin::steps(&input.labels, rules)).unwrap_or_default();
-        DebugEvent { at: SystemTime::now(), observation: events, steps }
+        let steps = observation.input.as_ref().map(|input| origin::steps(&input.labels, rules));
+        DebugEvent { at: SystemTime::now(), node, observation, steps: steps.unwrap_or_default() }
     }
 
     /// Recompiles the rules if they have changed.
     fn refresh_rules(&mut self) {
-        let rules = origin::exported_rules(&self.api.controller, &self.id).map(RelabelRules::new);
+        let rules = origin::exported_rules(&self.api.controller, &self.local.id).map(RelabelRules::new);
         if rules.as_ref() != self.rules.as_ref().map(|(current, _)| current) {
             let with_compiled = |rules: RelabelRules| {
                 let compiled = origin::compile_each(rules.0.configs().cloned());
@@ -249,7 +319,7 @@ async fn receive(
 }
 
 /// An item without the passwords in its labels and its structured metadata.
-fn redact(item: &Item) -> Item {
+pub(crate) fn redact(item: &Item) -> Item {
     let pair = |(name, value): &(String, String)| (name.clone(), redact_label(name, value).into_owned());
     let (labels, metadata) = (redact_labels(&item.labels), item.metadata.iter().map(pair).collect());
     Item { time: item.time, labels, metadata, text: item.text.clone() }
@@ -294,14 +364,18 @@ fn streaming(kind: &'static str, write: fn(&DebugEvent, u64) -> String) -> Metho
                         Path(id): Path<String>,
                         Query(query): Query<DebugQuery>,
                         caller: Caller| async move {
+        let has_warnings = query.warnings;
         match watch(&api, &id, query, caller) {
-            // Clients of these routes expect an item in every element.
+            // Other clients of these routes expect an item in every element.
             Ok(messages) => streaming_response(
                 kind,
                 messages.filter_map(move |message| {
                     std::future::ready(match message {
                         DebugMessage::Item { event, skipped } => Some(write(&event, skipped)),
-                        DebugMessage::Counts(_) => None,
+                        DebugMessage::Warning(warning) if has_warnings => {
+                            Some(format!("{}\n", json!({ "warning": warning })))
+                        }
+                        DebugMessage::Counts(_) | DebugMessage::Warning(_) => None,
                     })
                 }),
             ),
@@ -325,10 +399,11 @@ fn json(event: &DebugEvent) -> Value {
             "text": item.text,
         })
     };
-    let TapEvent { input, output: outputs, dropped_by } = &event.observation;
+    let TapEvent { input, output: outputs, dropped_by, .. } = &event.observation;
     json!({
         "what": outcome(&event.observation),
         "by": dropped_by,
+        "node": event.node,
         "received": input.as_ref().map(item),
         "sent": outputs.as_ref().map(|outputs| outputs.iter().map(item).collect::<Vec<_>>()),
         "steps": event.steps.iter().map(origin::Step::to_json).collect::<Vec<_>>(),
@@ -348,7 +423,7 @@ pub(crate) fn outcome(observation: &TapEvent) -> &'static str {
 
 /// As one line of text.
 pub(crate) fn line(event: &DebugEvent) -> String {
-    let TapEvent { input, output: outputs, dropped_by } = &event.observation;
+    let TapEvent { input, output: outputs, dropped_by, .. } = &event.observation;
     let items =
         input.iter().chain(outputs.iter().flatten().filter(|outputs| Some(*outputs) != input.as_ref()));
     let items: Vec<String> = items.map(format_item).collect();
@@ -398,7 +473,8 @@ mod tests {
         let item = Item { metadata: vec![("dsn".into(), "me:hunter2@db".into())], ..item(&[], "a") };
         assert_eq!(format_item(&item), "{dsn=\"me:xxxxxxx@db\"} a");
         let observation = TapEvent { input: Some(item), ..TapEvent::default() };
-        let json = json(&DebugEvent { at: SystemTime::now(), observation, steps: vec![] });
+        let json =
+            json(&DebugEvent { at: SystemTime::now(), node: String::new(), observation, steps: vec![] });
         assert_eq!(json["received"]["structuredMetadata"]["dsn"], "me:xxxxxxx@db");
     }
 
@@ -430,6 +506,7 @@ mod tests {
             match messages.next().await.unwrap() {
                 DebugMessage::Item { event, .. } => outcomes.push(outcome(&event.observation)),
                 DebugMessage::Counts(counts) => break counts,
+                DebugMessage::Warning(warning) => panic!("{warning}"),
             }
         };
 
@@ -455,8 +532,9 @@ mod tests {
             let outputs = outputs.map(|outputs| outputs.iter().map(|item| (*item).clone()).collect());
             let dropped_by =
                 outputs.as_ref().filter(|outputs: &&Vec<_>| outputs.is_empty()).map(|_| "x".to_owned());
-            let observation = TapEvent { input: input.cloned(), output: outputs, dropped_by };
-            line(&DebugEvent { at: SystemTime::now(), observation, steps: vec![] })
+            let observation =
+                TapEvent { input: input.cloned(), output: outputs, dropped_by, ..TapEvent::default() };
+            line(&DebugEvent { at: SystemTime::now(), node: String::new(), observation, steps: vec![] })
         };
         assert_eq!(line(Some(&a), Some(&[&b])), "changed {job=\"a\"} 1 → {job=\"b\"} 1");
         assert_eq!(line(Some(&a), Some(&[])), "dropped by x {job=\"a\"} 1");

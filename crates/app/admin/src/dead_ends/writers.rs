@@ -1,25 +1,17 @@
 //! Observes the writers whose `write_relabel_config` can drop every sample. A writer forwards to no component
-//! and applies its rules behind its queue, so both its input and its output are read from its metrics.
+//! and applies its rules behind its queue, so both its input and its output are read from its reports.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
 use component::RuleBlock;
 use model::relabel::Action;
-use prometheus::proto::Metric;
 use runtime::{ComponentInfo, Controller};
 use syntax::{FromValue as _, Scope, Statement};
 
 use crate::topology::{attribute, blocks};
 
 const REMOTE_WRITE: &str = "prometheus.remote_write";
-/// The counters of the samples in requests, including failed requests.
-const SENT_METRICS: [&str; 2] =
-    ["prometheus_remote_storage_samples_total", "prometheus_remote_storage_histograms_total"];
-const DROPPED_METRICS: [&str; 2] =
-    ["prometheus_remote_storage_samples_dropped_total", "prometheus_remote_storage_histograms_dropped_total"];
-/// The `reason` of the samples that relabeling drops.
-const DROPPED_BY_RULE: &str = "dropped_series";
 /// The number of rules that a description lists.
 const MAX_LISTED_RULES: usize = 3;
 
@@ -32,6 +24,7 @@ pub(super) struct FilteringWriter {
     endpoints: u64,
     totals: Totals,
     previous_totals: Totals,
+    is_sending: bool,
 }
 
 /// Sums over all endpoints of a writer.
@@ -54,12 +47,13 @@ impl FilteringWriter {
             endpoints: blocks(arguments, "endpoint").count() as u64,
             totals: Totals::default(),
             previous_totals,
+            is_sending: false,
         })
     }
 
     /// Whether any sample has passed the rules since the previous reading.
     pub const fn has_output(&self) -> bool {
-        self.totals.sent > 0 && self.totals.sent != self.previous_totals.sent
+        self.is_sending || (self.totals.sent > 0 && self.totals.sent != self.previous_totals.sent)
     }
 
     /// The samples that the rules have dropped since the previous reading. Each endpoint drops its own copy.
@@ -89,34 +83,15 @@ impl FilteringWriters {
             self.0.extend(writer.map(|writer| (id.clone(), writer)));
         }
 
-        // Gathering metrics is the expensive part, and most configurations do not need it.
-        if self.0.is_empty() {
-            return;
-        }
-
-        for family in controller.gather_receivers() {
-            let is_sent = SENT_METRICS.contains(&family.name());
-            if is_sent || DROPPED_METRICS.contains(&family.name()) {
-                family.get_metric().iter().for_each(|metric| self.count(metric, is_sent));
-            }
+        for (id, report) in controller.endpoints() {
+            let Some(writer) = self.0.get_mut(&id) else { continue };
+            // A failing request shows that samples have passed the rules.
+            let is_failing = report.failure.is_some() && report.pending > 0;
+            writer.is_sending |= is_failing;
+            writer.totals.sent += report.delivered + report.lost + report.dead_letters;
+            writer.totals.dropped += report.filtered;
         }
     }
-
-    fn count(&mut self, metric: &Metric, is_sent: bool) {
-        let id = format!("{}/{}", label(metric, "component_path"), label(metric, "component_id"));
-        let Some(writer) = self.0.get_mut(id.trim_start_matches('/')) else { return };
-
-        let value = metric.get_counter().get_value() as u64;
-        if is_sent {
-            writer.totals.sent += value;
-        } else if label(metric, "reason") == DROPPED_BY_RULE {
-            writer.totals.dropped += value;
-        }
-    }
-}
-
-fn label<'a>(metric: &'a Metric, name: &str) -> &'a str {
-    metric.get_label().iter().find(|label| label.name() == name).map_or("", |label| label.value())
 }
 
 /// Describes the rules that can drop samples, or returns `None` unless every endpoint has one.

@@ -108,6 +108,7 @@ pub(super) fn stream(api: &Api, id: &str, request: &PageRequest, as_html: bool) 
                 DebugMessage::Item { event, .. } => {
                     Some(format!("{} {}\n", timestamp(event.at), super::text::sanitize(&watch::line(&event))))
                 }
+                DebugMessage::Warning(warning) => Some(format!("# {}\n", super::text::sanitize(&warning))),
                 // A complete stream needs no totals between its lines.
                 DebugMessage::Counts(counts) => {
                     let has_skipped = std::mem::replace(&mut skipped, counts.skipped()) < counts.skipped();
@@ -127,6 +128,9 @@ pub(super) fn stream(api: &Api, id: &str, request: &PageRequest, as_html: bool) 
         Ok::<_, Infallible>(match message {
             DebugMessage::Item { event, .. } => {
                 Event::default().event("row").data(row(&event, playground.as_deref()))
+            }
+            DebugMessage::Warning(warning) => {
+                Event::default().event("warning").data(warning.replace(['\r', '\n'], " "))
             }
             DebugMessage::Counts(counts) => Event::default().event("counts").data(counts.describe()),
         })

@@ -110,30 +110,30 @@ fn endpoint_cell(url: &str, items: &str) -> Line {
 }
 
 fn endpoint_row(endpoint: &EndpointStatus) -> Vec<Line> {
-    let on_disk = match endpoint.disk_bytes {
+    let report = &endpoint.report;
+    let on_disk = match report.disk_bytes {
         0 => Line::new(),
         bytes => text(format_size(bytes)),
     };
-    let lag = match endpoint.behind_seconds {
-        Some(seconds) => format!("{seconds} s"),
-        None if endpoint.sent_samples == 0 => "nothing sent yet".to_owned(),
-        None => String::new(),
+    let lag = match report.lag.as_secs() {
+        0 if report.delivered == 0 => "nothing sent yet".to_owned(),
+        seconds => format!("{seconds} s"),
     };
 
     vec![
-        endpoint_cell(&endpoint.url, endpoint.items),
+        endpoint_cell(&endpoint.report.url, endpoint.report.items),
         vec![page::component(&endpoint.component)],
-        text(page::number(endpoint.waiting_samples)),
+        text(page::number(endpoint.report.pending)),
         on_disk,
         text(lag),
-        lost_cell(endpoint.lost_samples, endpoint.unconfirmed_samples),
+        lost_cell(endpoint.report.lost, endpoint.report.unconfirmed),
     ]
 }
 
 /// Removes the endpoints of an OpenTelemetry exporter for signals that it has never had, if it has had others.
 fn without_unused_signals(mut endpoints: Vec<EndpointStatus>) -> Vec<EndpointStatus> {
     let is_used = |endpoint: &EndpointStatus| {
-        endpoint.sent_samples > 0 || endpoint.waiting_samples > 0 || endpoint.lost_samples > 0
+        endpoint.report.delivered > 0 || endpoint.report.pending > 0 || endpoint.report.lost > 0
     };
     let in_use: HashSet<String> = endpoints
         .iter()
@@ -143,7 +143,7 @@ fn without_unused_signals(mut endpoints: Vec<EndpointStatus>) -> Vec<EndpointSta
 
     endpoints.retain(|endpoint| {
         is_used(endpoint)
-            || !flows::OTLP_ITEM_KINDS.contains(&endpoint.items)
+            || !flows::OTLP_ITEM_KINDS.contains(&endpoint.report.items)
             || !in_use.contains(&endpoint.component)
     });
     endpoints

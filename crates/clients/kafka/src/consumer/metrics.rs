@@ -4,6 +4,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use prometheus::{GaugeVec, IntCounterVec};
 use self_metrics::Metrics;
+use self_metrics::{AccountEntry, LossCause, items};
 
 use crate::topics::TopicPartition;
 
@@ -41,10 +42,11 @@ impl ConsumerMetrics {
                 "Time of the last successful fetch of an assigned partition, or of its assignment.",
                 &["topic", "partition"],
             )?,
-            skipped: metrics.counters(
+            skipped: metrics.loss_counters(
                 "collector_source_kafka_skipped_messages_total",
                 "Messages that were deleted before they were read, or whose batch is corrupt or too large.",
                 &["topic", "reason"],
+                AccountEntry::lost(items::MESSAGES, LossCause::Unread),
             )?,
         })
     }

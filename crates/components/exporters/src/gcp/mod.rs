@@ -119,7 +119,7 @@ impl Exporter for Gcp {
             arguments: arguments.clone(),
             api: api.map_err(BuildError::new)?,
             projects: arguments.project_ids.iter().map(project).collect(),
-            limit: StateLimit::new(setup, "delta_series", 16)?,
+            limit: StateLimit::new(setup, "delta_series", 16)?.losing(self_metrics::items::SAMPLES),
         })
     }
 

@@ -162,7 +162,9 @@ impl Exporter for Statsd {
         let state = State {
             dialects: arguments.dialects(),
             mappings,
-            store: Store::new(component::StateLimit::new(setup, "series", 4)?),
+            store: Store::new(
+                component::StateLimit::new(setup, "series", 4)?.losing(self_metrics::items::SAMPLES),
+            ),
             stats: ExporterStats::default(),
         };
         let relay = (!arguments.relay_addr.is_empty())

@@ -201,7 +201,7 @@ impl RemoteConfig {
                 context.health().healthy("the server returned an empty configuration");
             }
             (_, "") => context.health().healthy("fetched the configuration"),
-            (_, error) => context.health().unhealthy(error),
+            (_, error) => context.health().broken(error),
         }
     }
 

@@ -18,7 +18,9 @@ use prometheus::{IntCounter, IntCounterVec};
 use syntax::{Block, Stability};
 
 use crate::LogsReceiver;
+use component::DroppingStage;
 use rules::Rule;
+use self_metrics::{AccountEntry, LossCause, items};
 
 /// Redacts secrets, such as API keys and tokens, in log lines.
 #[derive(Block, Clone, Debug, PartialEq)]
@@ -184,11 +186,11 @@ impl Transform for SecretFilter {
 }
 
 impl Staged<Logs> for SecretFilter {
-    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<DroppingStage> {
         self.apply(lines, next);
 
         // This is the only reason for dropping a line. It is ignored for a line that has output.
-        Some("drop_on_timeout, after processing_timeout expired".to_owned())
+        Some("drop_on_timeout, after processing_timeout expired".to_owned().into())
     }
 }
 
@@ -306,9 +308,10 @@ impl Metrics {
                 "loki_secretfilter_lines_timed_out_total",
                 "Total number of log lines that exceeded the processing timeout.",
             )?,
-            dropped: metrics.counter(
+            dropped: metrics.loss_counter(
                 "loki_secretfilter_lines_dropped_total",
                 "Total number of log lines dropped due to processing timeout.",
+                AccountEntry::lost(items::LOG_ENTRIES, LossCause::Processing),
             )?,
         })
     }

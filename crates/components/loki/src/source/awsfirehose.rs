@@ -19,6 +19,7 @@ use prometheus::{Histogram, IntCounter, IntCounterVec};
 use push_source::{ACK_TIMEOUT, RequestKey};
 use push_source::{JsonItem, Push, PushState, Rejection, WorkingMemory, text_response};
 use ring::digest::{SHA256, digest};
+use self_metrics::{AccountEntry, LossCause, items};
 use serde::Deserialize;
 use serde_json::json;
 use stages::Warning;
@@ -132,6 +133,7 @@ impl Push for Firehose {
                 .map_err(BuildError::new)
         };
         let record_errors = counters("record_errors", "Records that could not be decoded.", "reason")?;
+        metrics.account().track(AccountEntry::lost(items::MESSAGES, LossCause::Invalid), &record_errors);
         let warning = |reason: &str, message: &'static str| {
             Warning::new(record_errors.with_label_values(&[reason]), setup.id(), message)
         };

@@ -16,6 +16,7 @@ use net::server::{HttpServerConfig, Reply, ReplyBody, RequestBody, ServerConfig}
 use prometheus::{IntCounter, IntCounterVec};
 use push_source::{ACK_TIMEOUT, PendingRequest, RequestKey};
 use push_source::{Push, PushState, Rejection, WorkingMemory};
+use self_metrics::{AccountEntry, LossCause, items};
 use stages::Warning;
 use syntax::Block;
 use syslog::logplex::Drain;
@@ -84,10 +85,11 @@ impl Push for Heroku {
         let counter = |name: &str, help: &str| setup.metrics().counter(name, help).map_err(BuildError::new);
         let errors =
             counter("loki_source_heroku_drain_parsing_errors_total", "Number of malformed requests.")?;
-        let skipped = setup.metrics().counters(
+        let skipped = setup.metrics().loss_counters(
             "collector_source_heroku_invalid_messages_total",
             "Messages that were skipped because their header or their length prefix is invalid, by reason.",
             &["reason"],
+            AccountEntry::lost(items::LOG_ENTRIES, LossCause::Invalid),
         );
         Ok(Self {
             skipped: skipped.map_err(BuildError::new)?,

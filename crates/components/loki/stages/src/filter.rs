@@ -101,6 +101,10 @@ impl Stage for MatchStage {
     fn is_buffer_full(&self) -> bool {
         self.stages.is_buffer_full()
     }
+
+    fn nested_for(&self, row: &Row<'_>) -> Option<&Pipeline> {
+        self.selector.selects(row).then_some(&self.stages)
+    }
 }
 
 struct MatchDropStage {

@@ -50,9 +50,10 @@ use model::flow::{Capacity, Downstream as _};
 use model::logs::{Lines, Logs};
 use parking_lot::Mutex;
 use reassembly::{ReleaseScope, Tick};
-use syntax::{Block, BlockEnum as _};
+use syntax::Block;
 
 pub use self::regex::compile;
+use component::DroppingStage;
 use row::Row;
 pub use stage::StageBlock;
 use stage::{BuildContext, Pipeline};
@@ -104,8 +105,6 @@ fn to_rows<'a>(lines: Lines<'a>, stream_keys: &'a [OnceLock<u64>]) -> impl Itera
 /// The pipeline built from one version of the arguments.
 pub struct Process {
     pipeline: Pipeline,
-    /// The block name of each stage.
-    stage_names: Vec<&'static str>,
     streams: LabelSetCache,
     id: Box<str>,
     /// When the timer last ran.
@@ -164,10 +163,8 @@ impl Transform for Process {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let context =
             BuildContext { component_id: setup.id(), metrics: setup.metrics(), has_later_stages: false };
-        let stage_names = arguments.stage.iter().map(|stage| stage.to_named_value().0).collect();
         Ok(Self {
             pipeline: Pipeline::new(&arguments.stage, &context)?,
-            stage_names,
             streams: LabelSetCache::new(memory::budget()),
             id: setup.id().into(),
             last_tick: Mutex::new(Instant::now()),
@@ -193,7 +190,7 @@ impl Transform for Process {
             if let Some(stage) = self.trace(lines, next)
                 && !self.pipeline.has_buffered()
             {
-                self.drops.report(&stage);
+                self.drops.report(&stage.description);
             }
             return;
         }
@@ -236,15 +233,15 @@ impl Admission<Logs> for Process {
 }
 
 impl Staged<Logs> for Process {
-    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<String> {
+    fn trace(&self, lines: Lines<'_>, next: &Fanout<Logs>) -> Option<DroppingStage> {
         let stream_keys = vec![OnceLock::new(); lines.streams.len()];
         let mut rows = Batch::new(&self.streams, lines.entries.len());
-        let mut stages_passed = 0;
+        let mut dropping = None;
         for row in to_rows(lines, &stream_keys) {
-            stages_passed = stages_passed.max(self.pipeline.trace(row, &mut |row| rows.push(row)));
+            dropping = self.pipeline.trace(row, &mut |row| rows.push(row));
         }
         rows.forward(next);
 
-        self.stage_names.get(stages_passed).map(|name| format!("stage {} ({name})", stages_passed + 1))
+        dropping
     }
 }

@@ -1,11 +1,11 @@
 //! The stage traits, the pipeline and the list of stage blocks.
 
-use std::cell::Cell;
-
+use component::DroppingStage;
 use component::{BuildError, Footprint, Locality};
 use prometheus::IntCounter;
 use reassembly::ReleaseScope;
 use self_metrics::Metrics;
+use self_metrics::{AccountEntry, LossCause, items};
 use syntax::BlockEnum;
 
 use super::row::Row;
@@ -37,6 +37,11 @@ pub(super) trait Stage: Send + Sync {
     fn is_buffer_full(&self) -> bool {
         false
     }
+
+    /// Returns the nested stages that process this row, if there are any.
+    fn nested_for(&self, _row: &Row<'_>) -> Option<&Pipeline> {
+        None
+    }
 }
 
 /// A stage that only edits or drops rows, as most stages do.
@@ -54,7 +59,7 @@ impl<E: Edit> Stage for E {
 }
 
 /// A sequence of stages.
-pub(super) struct Pipeline(Vec<Box<dyn Stage>>);
+pub(super) struct Pipeline(Vec<Box<dyn Stage>>, Vec<&'static str>);
 
 impl Pipeline {
     pub fn new(blocks: &[StageBlock], context: &BuildContext<'_>) -> Result<Self, BuildError> {
@@ -65,7 +70,8 @@ impl Pipeline {
         let context =
             |index| BuildContext { has_later_stages: context.has_later_stages || index < last, ..*context };
         let stages = blocks.iter().enumerate().map(|(index, block)| block.build(&context(index)));
-        stages.collect::<Result<_, _>>().map(Self)
+        let names = blocks.iter().map(|block| block.to_named_value().0).collect();
+        Ok(Self(stages.collect::<Result<_, _>>()?, names))
     }
 
     /// Runs a row through all stages.
@@ -75,25 +81,43 @@ impl Pipeline {
     }
 
     /// Runs a row through all stages and returns the number of stages that it passed.
-    pub fn trace<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) -> usize {
+    pub fn trace<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) -> Option<DroppingStage> {
         row.copy_labels_to_values();
-        let passed = Cell::new(0);
-        self.trace_from(0, row, &passed, out);
-        passed.get()
+        self.trace_from(0, row, out)
     }
 
     fn trace_from<'a>(
         &'a self,
         index: usize,
         row: Row<'a>,
-        passed: &Cell<usize>,
         out: &mut dyn FnMut(Row<'a>),
-    ) {
-        passed.set(passed.get().max(index));
-        match self.0.get(index) {
-            None => out(row),
-            Some(stage) => stage.run(row, &mut |row| self.trace_from(index + 1, row, passed, out)),
-        }
+    ) -> Option<DroppingStage> {
+        let Some(stage) = self.0.get(index) else {
+            out(row);
+            return None;
+        };
+
+        let mut outcome = None;
+        let mut next = |row| outcome = Some(self.trace_from(index + 1, row, out));
+        let nested = match stage.nested_for(&row) {
+            Some(nested) => nested.trace(row, &mut next),
+            None => {
+                stage.run(row, &mut next);
+                None
+            }
+        };
+        outcome.unwrap_or_else(|| Some(self.describe(index, nested)))
+    }
+
+    /// Describes the stage at `index`, or the `nested` one in it.
+    fn describe(&self, index: usize, nested: Option<DroppingStage>) -> DroppingStage {
+        let name = self.1[index];
+        let own = format!("stage {} ({name})", index + 1);
+        let mut path = vec![(name, self.1[..index].iter().filter(|other| **other == name).count())];
+
+        let Some(nested) = nested else { return DroppingStage { description: own, path } };
+        path.extend(nested.path);
+        DroppingStage { description: format!("{} in {own}", nested.description), path }
     }
 
     /// See [`Stage::release`].
@@ -179,9 +203,20 @@ impl BuildContext<'_> {
 
     /// Counts and logs each time that a stage reaches `limit_warning`.
     pub fn limit_warning(&self, limit_warning: &str, message: &'static str) -> Result<Warning, BuildError> {
+        Ok(self.warning(self.limit_counter(limit_warning)?, message))
+    }
+
+    /// Like [`BuildContext::limit_warning`], for a limit at which a metric misses a line.
+    pub fn series_limit_warning(&self, limit: &str, message: &'static str) -> Result<Warning, BuildError> {
+        let counter = self.limit_counter(limit)?;
+        self.metrics.account().track(AccountEntry::lost(items::SAMPLES, LossCause::Limit), &counter);
+        Ok(self.warning(counter, message))
+    }
+
+    fn limit_counter(&self, limit: &str) -> Result<IntCounter, BuildError> {
         let help = "Number of times that a stage reached one of its size or time limits.";
         let counters = self.metrics.counters("collector_process_limit_reached_total", help, &["limit"]);
-        Ok(self.warning(counters.map_err(BuildError::new)?.with_label_values(&[limit_warning]), message))
+        Ok(counters.map_err(BuildError::new)?.with_label_values(&[limit]))
     }
 
     /// Returns the limit that all stages of the component share for `state`: an eighth of the memory limit.

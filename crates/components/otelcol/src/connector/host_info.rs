@@ -94,7 +94,7 @@ impl Transform for HostInfo {
             clock: FlushClock::new(),
             ownership: Ownership::default(),
             tenant_keys: TenantKeys::default(),
-            limit: StateLimit::new(setup, "hosts", 16)?,
+            limit: StateLimit::new(setup, "hosts", 16)?.losing(self_metrics::items::DATA_POINTS),
         })
     }
 

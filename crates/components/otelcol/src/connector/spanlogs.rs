@@ -9,6 +9,7 @@ use otlp::{
     Telemetry, Value,
 };
 use prometheus::IntCounter;
+use self_metrics::{AccountEntry, LossCause, items};
 use syntax::Block;
 
 use crate::tenant::{Tenant, TenantKeys};
@@ -86,7 +87,11 @@ impl Transform for SpanLogs {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let help =
             "Total number of lines dropped because the lines for one request exceeded their size limit.";
-        let dropped = setup.metrics().counter("collector_otelcol_spanlogs_dropped_lines_total", help);
+        let dropped = setup.metrics().loss_counter(
+            "collector_otelcol_spanlogs_dropped_lines_total",
+            help,
+            AccountEntry::lost(items::LOG_RECORDS, LossCause::Invalid),
+        );
         Ok(Self {
             arguments: arguments.clone(),
             component_id: setup.id().into(),

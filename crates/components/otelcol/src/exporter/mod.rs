@@ -58,6 +58,7 @@ use crate::{Consumer, Exports};
 use cookies::CookieJar;
 use input::{ExporterInput, LimitedInput, QueueInput};
 use metrics::{BackendMetrics, MetricSets, Metrics};
+use model::flow::Signal;
 use ordering::{Clustering, MetricOrdering};
 use payload::ORDERED;
 pub use payload::QueuedTelemetry;
@@ -219,6 +220,15 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         (&target.http, Some(&target.auth.cloud))
     }
 
+    fn items(target: &Target) -> &'static str {
+        Otlp::ITEMS_BY_KIND[Otlp::kind_index(target.kind)]
+    }
+
+    /// The path of a gRPC method is not part of the configured endpoint.
+    fn display_url(target: &Target) -> String {
+        target.url.to_string().split("/opentelemetry.proto.").next().unwrap_or_default().to_owned()
+    }
+
     fn start(
         &self,
         name: &str,
@@ -226,9 +236,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         dir: &Path,
         setup: &Setup,
     ) -> Result<StartedEndpoint<Self>, BuildError> {
-        // Strip the gRPC method path from the label, because it is not part of the configured endpoint.
-        let url = target.url.to_string();
-        let url = url.split("/opentelemetry.proto.").next().unwrap_or_default();
+        let url = &*Self::display_url(target);
         let labels = [("data_type", target.kind.name()), ("endpoint", &*target.address), ("url", url)];
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
         let is_grpc = target.wire_format == WireFormat::Grpc;

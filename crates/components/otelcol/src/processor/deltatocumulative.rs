@@ -11,13 +11,15 @@ use model::flow::Consume as _;
 use otlp::{DataPoint, Kind, Level, Otlp, Telemetry, Temporality};
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGauge};
+use self_metrics::LossCause;
 use syntax::Block;
 
 use super::point_value::PointValue;
 use super::streams::{InvalidState, MovableState, MovedSeries, Streams, has_temporality, is_pulled};
 use crate::clustering::{Clustering, RouteBy, Routed, RoutingKey};
 use crate::connector::flush_clock::zero_range;
-use crate::dropped::{copy_without_receipts, keep_or_record};
+use crate::dropped::copy_without_receipts;
+use crate::dropped::publish_entry;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Exports, Output};
 
@@ -286,7 +288,13 @@ impl DeltaToCumulative {
             if may_restart {
                 needs_zero.extend(outcome.map(|outcome| outcome == Outcome::Started && !is_pulled(entry)));
             }
-            keep_or_record(&self.dropped, entry, outcome.map(drop).map_err(DropReason::description))
+            if let Err(reason) = outcome {
+                let cause =
+                    if matches!(reason, DropReason::Limit) { LossCause::Limit } else { LossCause::Timestamp };
+                self.dropped.count_loss(entry.kind, 1, cause);
+                publish_entry(&self.dropped, entry, reason.description());
+            }
+            outcome.is_ok()
         });
         drop(streams);
 

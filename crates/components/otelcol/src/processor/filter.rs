@@ -317,7 +317,7 @@ impl Transform for Filter {
                     output.append(kept);
                 }
                 Err(failed) => {
-                    self.dropped.record(&failed, PROPAGATED_ERROR);
+                    self.dropped.record_loss(&failed, self_metrics::LossCause::Processing, PROPAGATED_ERROR);
                     reject(failed);
                 }
             }

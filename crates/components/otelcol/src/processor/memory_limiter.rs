@@ -127,7 +127,7 @@ impl Transform for MemoryLimiter {
             return next.consume(telemetry);
         }
         self.rejected[telemetry.kind() as usize].inc_by(telemetry.items() as u64);
-        self.dropped.record(&telemetry, "the hard memory limit");
+        self.dropped.record_loss(&telemetry, self_metrics::LossCause::Memory, "the hard memory limit");
         Otlp::discard_as_lost(telemetry);
     }
 

@@ -260,7 +260,7 @@ impl Transform for TransformProcessor {
             match self.transform(groups, unit) {
                 Ok(edited) => output.append(edited),
                 Err(failed) => {
-                    self.dropped.record(&failed, PROPAGATED_ERROR);
+                    self.dropped.record_loss(&failed, self_metrics::LossCause::Processing, PROPAGATED_ERROR);
                     reject(failed);
                 }
             }

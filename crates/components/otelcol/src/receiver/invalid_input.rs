@@ -2,6 +2,7 @@
 
 use component::Setup;
 use prometheus::{Error, IntCounterVec};
+use self_metrics::{AccountEntry, LossCause, items};
 
 /// What is wrong with a message or a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,10 +38,11 @@ pub struct InvalidCounter(IntCounterVec);
 impl InvalidCounter {
     /// Registers the counter.
     pub fn new(setup: &Setup) -> Result<Self, Error> {
-        let counters = setup.metrics().counters(
+        let counters = setup.metrics().loss_counters(
             "collector_receiver_invalid_messages_total",
             "Number of messages that were malformed or exceeded a limit.",
             &["reason"],
+            AccountEntry::lost(items::MESSAGES, LossCause::Invalid),
         )?;
 
         // `rate` misses the first increase of a series that does not start at zero.

@@ -6,6 +6,7 @@ use aggregate::{Problem, RuleReport};
 use cluster::{Cluster, LostNodePolicy, Majority, MajorityWatch};
 use component::{BuildError, HealthCell, Metrics};
 use prometheus::{GaugeVec, IntCounterVec, IntGauge};
+use self_metrics::{Account, AccountEntry, LossCause, items};
 
 /// The minimum time for which a problem stays in the health message, and for which a rule may match nothing,
 /// in milliseconds. It covers two scrapes at the default interval.
@@ -28,6 +29,7 @@ pub(super) struct Status {
     matched: IntCounterVec,
     written: IntCounterVec,
     problems: IntCounterVec,
+    account: Account,
     counter_events: IntCounterVec,
     groups: GaugeVec,
     /// A problem of the configuration.
@@ -35,6 +37,17 @@ pub(super) struct Status {
     pub(super) partitions: IntGauge,
     pub(super) pending_bytes: IntGauge,
     rules: BTreeMap<String, RuleStatus>,
+}
+
+/// Returns the cause if `problem` counts samples that no output includes.
+const fn loss_cause(problem: Problem) -> Option<LossCause> {
+    match problem {
+        Problem::GroupLimit => Some(LossCause::Limit),
+        Problem::Memory => Some(LossCause::Memory),
+        Problem::Conflict | Problem::Duplicate | Problem::OldTimestamp => Some(LossCause::Timestamp),
+        Problem::Histogram => Some(LossCause::Unsupported),
+        _ => None,
+    }
 }
 
 impl Status {
@@ -65,6 +78,7 @@ impl Status {
                 &["rule", "event"],
             )?,
             warning: None,
+            account: metrics.account().clone(),
             groups: metrics
                 .gauges("collector_aggregate_groups", "Number of groups of a rule on this node.", &["rule"])
                 .map_err(BuildError::new)?,
@@ -106,6 +120,9 @@ impl Status {
             for (problem, count) in &report.problems {
                 self.problems.with_label_values(&[name, problem.reason()]).inc_by(*count);
                 status.problems.insert(*problem, now);
+                if let Some(cause) = loss_cause(*problem) {
+                    self.account.add(AccountEntry::lost(items::SAMPLES, cause), *count);
+                }
             }
             self.rules.insert(report.name, status);
         }

@@ -10,6 +10,7 @@ use model::stale::is_stale;
 use model::{Batch, Exemplar, SeriesRef};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntGauge};
+use self_metrics::{AccountEntry, LossCause, items};
 use tokio::time::Instant;
 
 use super::Arguments;
@@ -73,9 +74,10 @@ impl Store {
             .gauge("collector_prometheus_expose_series", "Number of series that the component holds.")
             .map_err(BuildError::new)?;
         let dropped_samples = metrics
-            .counter(
+            .loss_counter(
                 "collector_prometheus_expose_dropped_samples_total",
                 "Total number of samples of new series dropped because of series_limit or the memory limit.",
+                AccountEntry::lost(items::SAMPLES, LossCause::Limit),
             )
             .map_err(BuildError::new)?;
 

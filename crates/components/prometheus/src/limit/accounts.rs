@@ -6,6 +6,7 @@ use std::sync::Arc;
 use component::Metrics;
 use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounterVec};
+use self_metrics::{AccountEntry, LossCause, items};
 
 use super::Arguments;
 use super::holders::{Holders, SeriesId};
@@ -127,6 +128,7 @@ pub(super) struct AccountMetrics {
     max_series: GaugeVec,
     excess: GaugeVec,
     dropped: IntCounterVec,
+    items: self_metrics::Account,
 }
 
 impl AccountMetrics {
@@ -134,6 +136,7 @@ impl AccountMetrics {
     pub(super) fn new(metrics: &Metrics) -> Result<Self, self_metrics::Error> {
         let gauges = |name: &str, help: &str| metrics.gauges(name, help, &["value"]);
         let metrics = Self {
+            items: metrics.account().clone(),
             series: gauges("collector_prometheus_limit_series", "Number of admitted series on this node.")?,
             max_series: gauges(
                 "collector_prometheus_limit_max_series",
@@ -289,6 +292,7 @@ impl Accounts {
         account.balance.lock().exceeded_until = now + EXCEEDED_MS;
         if is_dropped {
             self.metrics.dropped.with_label_values(&[&*account.value]).inc_by(samples);
+            self.metrics.items.add(AccountEntry::lost(items::SAMPLES, LossCause::Limit), samples);
         }
     }
 

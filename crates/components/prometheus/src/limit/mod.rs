@@ -132,7 +132,7 @@ impl Stage {
             let is_dropped = hashes.contains(&item.labels.stable_hash());
             let output = if is_dropped { Vec::new() } else { vec![item.clone()] };
             let dropped_by = is_dropped.then(|| "max_series".to_owned());
-            TapEvent { input: Some(item), output: Some(output), dropped_by }
+            TapEvent { input: Some(item), output: Some(output), dropped_by, ..TapEvent::default() }
         });
     }
 

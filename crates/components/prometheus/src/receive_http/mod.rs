@@ -26,6 +26,7 @@ pub use arguments::Arguments;
 use decoder::{RequestDecoder, Version};
 use deduplication::RequestCache;
 use metrics::{DecoderMetrics, Metrics};
+use self_metrics::{AccountEntry, LossCause, items};
 
 /// The component's state.
 pub struct ReceiveHttp {
@@ -54,6 +55,9 @@ impl Push for ReceiveHttp {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let decoder = Arc::new(ArcSwap::from_pointee(RequestDecoder::new(arguments.options())));
         let metrics = Metrics::register(setup.registry()).map_err(BuildError::new)?;
+        let account = setup.metrics().account();
+        account.track(AccountEntry::lost(items::SAMPLES, LossCause::Invalid), &metrics.rejected_samples);
+        account.track(AccountEntry::lost(items::EXEMPLARS, LossCause::Invalid), &metrics.dropped_exemplars);
         let decoder_metrics = DecoderMetrics::new(decoder.clone()).map_err(BuildError::new)?;
         setup.registry().register(Box::new(decoder_metrics)).map_err(BuildError::new)?;
         let accepted_versions = ArcSwap::from_pointee(accepted_versions(arguments));

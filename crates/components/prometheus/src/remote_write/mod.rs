@@ -33,8 +33,7 @@ use sink::{
 use syntax::Block;
 use tokio::runtime::Handle;
 
-pub use arguments::Arguments;
-use arguments::Endpoint;
+pub use arguments::{Arguments, Endpoint};
 use forwarding::{Forwarding, ForwardingMetrics};
 use moved_series::MovedSeries;
 use post::Poster;

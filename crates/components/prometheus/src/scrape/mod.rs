@@ -93,6 +93,7 @@ impl Component for Scrape {
             Some(shared) => (*shared).clone(),
             None => Metrics::register(setup.registry()).map_err(BuildError::new)?,
         };
+        metrics.track_losses(setup.metrics().account());
         let mut component = Self {
             sharing: Sharing::of(&arguments, setup),
             arguments,

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 pub use arguments::{Arguments, DebugInfo};
 use profiler::Profiler;
+use self_metrics::{AccountEntry, LossCause, items};
 
 use crate::names::SERVICE;
 
@@ -65,13 +66,15 @@ impl Metrics {
             profiles: by_service("pyroscope_ebpf_pprofs_total", "Total number of profiles collected.")?,
             bytes: by_service("pyroscope_ebpf_pprof_bytes_total", "Total size of the collected profiles.")?,
             samples: by_service("pyroscope_ebpf_pprof_samples_total", "Total number of samples collected.")?,
-            dropped: metrics.counter(
+            dropped: metrics.loss_counter(
                 "pyroscope_ebpf_pprofs_dropped_total",
                 "Total number of profiles dropped because every queue was full.",
+                AccountEntry::lost(items::PROFILES, LossCause::QueueFull),
             )?,
-            lost: metrics.counter(
+            lost: metrics.loss_counter(
                 "collector_ebpf_lost_samples_total",
                 "Total number of samples dropped because a ring buffer or a profile was full.",
+                AccountEntry::lost(items::STACK_SAMPLES, LossCause::QueueFull),
             )?,
         })
     }

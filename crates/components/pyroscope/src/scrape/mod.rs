@@ -31,6 +31,7 @@ pub use arguments::Arguments;
 use delta::DeltaState;
 use ownership::TargetOwnership;
 use scrape_loop::{ScrapeContext, ScrapeLoop, Status};
+use self_metrics::{AccountEntry, LossCause, items};
 use spec::{ScrapeSpec, specs_for_target};
 
 /// The interval at which the component's health is updated from the targets' state.
@@ -67,9 +68,10 @@ impl Component for Scrape {
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         let next = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let client = ArcSwap::from_pointee(client(&arguments, setup)?);
-        let dropped = setup.metrics().counter(
+        let dropped = setup.metrics().loss_counter(
             "collector_scrape_dropped_profiles_total",
             "Scraped profiles that were dropped because every queue was full.",
+            AccountEntry::lost(items::PROFILES, LossCause::QueueFull),
         );
         let dropped = dropped.map_err(BuildError::new)?;
         let mut scrape = Self {

@@ -29,6 +29,7 @@ use crate::status::Status;
 use model::SharedReceipts;
 use reports::HealthState;
 pub(crate) use reports::{SERVED_WINDOW, log};
+use self_metrics::{Fate, LossCause};
 
 /// How often a task checks whether the payloads that it has added to a queue are on disk.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
@@ -178,6 +179,15 @@ impl<P: Payload> Endpoint<P> {
         self.counters.rejected_payloads.inc();
         self.counters.rejected.inc_by(rows as u64);
 
+        // A sender that waits gets an error, and a source without an acknowledgment reads its data again.
+        let (cause, is_kept_by_source) = match reason {
+            EnqueueError::Full => (LossCause::QueueFull, receipts.is_awaited()),
+            _ => (LossCause::Stopped, receipts.is_tracked()),
+        };
+        if !is_kept_by_source {
+            self.counters.totals.add(Fate::Lost(cause), rows as u64);
+        }
+
         if reason == EnqueueError::Full {
             self.report_overflow(rows as u64, None);
             receipts.reject(&Rejection::overflow("the queue is full"));
@@ -299,6 +309,10 @@ impl<P: Payload> Endpoint<P> {
             queue_bytes: usage.bytes,
             disk_samples: self.counters.disk_rows.get().unsigned_abs() + usage.parked_rows as u64,
             disk_bytes: self.counters.disk_bytes.get().unsigned_abs(),
+            disk_max_bytes: self.counters.disk_max_bytes.get().unsigned_abs(),
+            totals: self.counters.totals.clone(),
+            held_samples: self.counters.paused.get().unsigned_abs(),
+            lag: Duration::from_secs(self.counters.oldest_age.get().unsigned_abs()),
             ..self.health.lock().status(Instant::now())
         }
     }

@@ -71,7 +71,13 @@ impl<P: Payload> Endpoint<P> {
             status.queue_bytes += other.queue_bytes;
             status.disk_samples += other.disk_samples;
             status.disk_bytes += other.disk_bytes;
-            status.retrying = status.retrying.or(other.retrying);
+            if other.pending_samples as u64 + other.disk_samples > 0 {
+                status.delayed_tenants.extend(partition.health.lock().tenant_failure.clone());
+            }
+            if status.retrying.is_none() {
+                status.retries_only_tenants = other.retrying.is_some() && *key != PartitionKey::Isolation;
+                status.retrying = other.retrying;
+            }
             status.disk = status.disk.or(other.disk);
             status.dropping = status.dropping.or(other.dropping);
             status.crashed = status.crashed.or(other.crashed);

@@ -55,6 +55,11 @@ pub(super) struct HealthState {
     failing_since: Option<Instant>,
     /// Since when the receiver has responded with nothing but denials.
     denied_since: Option<Instant>,
+    /// The tenant of a partition, with its last failure. It outlasts single successes under a rate limit.
+    pub tenant_failure: Option<(String, Failure)>,
+    /// See [`Status::shared_lag`].
+    pub shared_lag: Duration,
+    pub overdue_sources: Vec<u64>,
     rejections: RejectionTracker,
     rejected_share: RejectedShare,
     dropping: Option<OngoingLoss>,
@@ -100,6 +105,8 @@ impl HealthState {
             heavy_rejection: self.rejected_share.current(now),
             last_rejection: self.rejections.last.clone(),
             dropping: dropping.cloned(),
+            shared_lag: self.shared_lag,
+            overdue_sources: self.overdue_sources.clone(),
             ..self.status.clone()
         }
     }
@@ -206,6 +213,12 @@ impl<P: Payload> Endpoint<P> {
         health.status.failed_attempts += 1;
         health.status.failed_at = Some(Instant::now());
         health.status.retrying = Some(Failure::new(health.status.retrying.as_ref(), error.clone()));
+    }
+
+    /// Records in a partition why a request with `payload` has failed.
+    pub(crate) fn record_tenant_failure(&self, payload: &P, error: ClassifiedError) {
+        let tenant = payload.tenant().unwrap_or_default().to_owned();
+        self.health.lock().tenant_failure = Some((tenant, Failure::new(None, error)));
     }
 
     /// Records in the status that a response is overdue.

@@ -78,6 +78,11 @@ impl<P: Payload> Endpoint<P> {
         let age = self.partitions.read().values().map(|queue| age_of(queue)).fold(own_age, Duration::max);
         gauge.set(age.as_secs() as i64);
 
+        let overdue_sources = self.with_queue(|queue| queue.overdue_sources(wall_clock::now()));
+        let mut health = self.health.lock();
+        (health.shared_lag, health.overdue_sources) = (own_age, overdue_sources);
+        drop(health);
+
         if let Some(limiter) = &self.rate_limiter {
             self.counters.rate_limited.inc_by(limiter.lock().take_limited_seconds(sizing::INTERVAL));
             self.report_rate_limit(self.describe_rate_limit(age));

@@ -446,6 +446,14 @@ impl<P: Payload> Queue<P> {
     }
 
     /// Adds an item to its lane, unless its source is held.
+    /// Returns the sources whose oldest held rows are more than a minute old.
+    pub fn overdue_sources(&self, wall_time: SystemTime) -> Vec<u64> {
+        let limit = wall_time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as i64 - 60_000;
+        let overdue =
+            self.holds.sources.iter().filter(|(_, hold)| hold.time_bounds().any(|time| time < limit));
+        overdue.map(|(source, _)| *source).collect()
+    }
+
     fn push_to_front(&mut self, mut item: Item<P>) {
         let ends_grace = self.schedule.has_grace() && !item.payload.is_retained_by_sources();
         let is_earlier = self.spool == SpoolState::Sleeping || ends_grace || item.payload.awaits_write();

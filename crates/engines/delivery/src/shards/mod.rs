@@ -54,6 +54,7 @@ use empty_request::EmptyRequests;
 use rejected_targets::RejectedTargets;
 use request::{Request, first_rows};
 use request_budget::{Expense, RequestBudget};
+use self_metrics::{Fate, LossCause};
 use splits::{SplitCause, SplitStack};
 
 /// A receiver that takes longer than this to respond counts as failing for the purpose of memory limits.
@@ -120,6 +121,16 @@ impl<R: Protocol> ShardContext<R> {
             }
             worker.spawn(maintenance::maintain(context), &handle);
         })
+    }
+
+    /// Counts the rows of a request that leaves the endpoint. They are delivered, except for the `lost` ones.
+    fn count_rows(&self, built: &BuiltRequest<R::Request>, lost: &[(LossCause, usize)]) {
+        self.main.counters.totals.record(&*self.protocol, built, lost);
+    }
+
+    /// Counts the first rows of a request, which arrived before it failed.
+    fn count_first_rows(&self, rows: usize) {
+        self.main.counters.totals.add(Fate::Delivered, rows as u64);
     }
 
     /// Sends a request once. Returns the response, and how long it took.
@@ -282,6 +293,7 @@ impl<R: Protocol> Shard<R> {
     /// Sends a request once, and handles every outcome except a failure. Returns the duration too.
     async fn attempt(&mut self, request: &Request<R>, attempt: u32) -> (AttemptResult, Duration) {
         if request.built.is_empty {
+            self.context.count_rows(&request.built, &[]);
             self.finish(request, Instant::now());
             return (AttemptResult::Finished, Duration::ZERO);
         }
@@ -313,6 +325,7 @@ impl<R: Protocol> Shard<R> {
                 AttemptResult::Finished
             }
             Outcome::Interrupted(rows) => {
+                self.context.count_first_rows(rows);
                 self.resolve_first_rows(request, rows);
                 self.replace(request)
             }
@@ -338,6 +351,7 @@ impl<R: Protocol> Shard<R> {
         policy.evidence.lock().record_success(PartitionKey::for_payload(request.first()), Instant::now());
 
         let Outcome::Partial(rejected) = response.outcome else {
+            self.context.count_rows(&request.built, &[]);
             if !response.message.is_empty() {
                 let warning = response.describe(request.first());
                 main.warn("the receiver accepted a request with a warning", &warning.message);
@@ -346,6 +360,9 @@ impl<R: Protocol> Shard<R> {
         };
 
         let rows = request.built.kept_rows;
+        let certain = rejected.at_least(rows);
+        let lost = [(LossCause::Rejected, certain), (LossCause::Unconfirmed, rejected.count(rows) - certain)];
+        self.context.count_rows(&request.built, &lost);
         let scope = match rejected {
             RejectedRows::Exactly(lost) if lost >= rows => LossScope::Request,
             RejectedRows::Exactly(_) => LossScope::Rows { unconfirmed: 0 },

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use self_metrics::LossCause;
 use tokio::time::Instant;
 
 use super::request::Request;
@@ -198,6 +199,16 @@ impl<R: Protocol> Shard<R> {
             }
             _ => ("the receiver rejected a request; its data is dropped", LossScope::Request),
         };
+
+        let cause = match response.outcome {
+            Outcome::Unsendable => Some(LossCause::Unsupported),
+            // A sender that waits gets the failure, and retries.
+            Outcome::Failed => (!request.first().awaits_response()).then_some(LossCause::RetryLimit),
+            _ => (!is_recoverable).then_some(LossCause::Rejected),
+        };
+        if let Some(cause) = cause {
+            self.context.count_rows(&request.built, &[(cause, request.built.rows)]);
+        }
 
         let error = response.describe(request.first());
         self.context.queue.clear_retrying();

@@ -395,6 +395,7 @@ impl EndpointMetrics {
         }
 
         Counters {
+            totals: Arc::default(),
             pending,
             rejected_payloads: self.enqueue_retries.clone(),
             rejected: self.rejected.clone(),

@@ -210,9 +210,7 @@ impl ScrapeTask {
         }
 
         let backpressure = forward_batches(&shared, batches);
-        let warning =
-            dropped_samples.map_or(Box::default(), |dropped_samples| dropped_samples.to_string().into());
-        self.update_status(&counts, body_size, error, elapsed, (warning, backpressure));
+        self.update_status(&counts, body_size, error, elapsed, (dropped_samples, backpressure));
     }
 
     /// Removes the report, which is the last batch, if another target writes the same series.
@@ -329,7 +327,7 @@ impl ScrapeTask {
         body_size: i64,
         error: Option<ScrapeError>,
         elapsed: Duration,
-        (warning, backpressure): (Box<str>, Option<Capacity>),
+        (dropped, backpressure): (Option<crate::series::DroppedSamples>, Option<Capacity>),
     ) {
         let mut status = self.scrape_state.target.status.lock();
         let health = if error.is_none() { Health::Up } else { Health::Down };
@@ -341,7 +339,8 @@ impl ScrapeTask {
         status.failures = status.failures.saturating_add(error.is_some().into());
         status.failure_kind = error.as_ref().and_then(ScrapeError::kind);
         status.last_error = error.map_or(Box::default(), |error| error.to_string().into());
-        status.warning = warning;
+        status.warning = dropped.as_ref().map_or(Box::default(), |dropped| dropped.to_string().into());
+        status.dropped = dropped.map(Arc::new);
         status.backpressure = backpressure;
         status.last_scrape = self.timestamp;
         status.last_duration = elapsed;

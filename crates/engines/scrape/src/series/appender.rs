@@ -53,6 +53,8 @@ pub(super) struct Appender<'a> {
     pub(super) bucket_limit_error: Option<SeriesError>,
     /// The row of the first dropped sample, and the reason.
     pub(super) first_dropped: Option<(u32, Cow<'static, str>)>,
+    /// The rows of the first dropped samples, each with whether the series has another sample in this scrape.
+    pub(super) dropped_rows: Vec<(u32, bool)>,
 }
 
 impl<'a> Appender<'a> {
@@ -78,6 +80,7 @@ impl<'a> Appender<'a> {
             overflow: None,
             bucket_limit_error: None,
             first_dropped: None,
+            dropped_rows: Vec::new(),
         }
     }
 }

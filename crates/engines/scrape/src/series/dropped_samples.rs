@@ -15,6 +15,12 @@ use super::labels;
 /// The maximum number of rejected series texts that are recognized without parsing them again.
 const MAX_CACHED_REJECTIONS: usize = 4096;
 
+/// The number of dropped samples whose metric is recorded. A target rarely has more that differ.
+const MAX_RECORDED_ROWS: usize = 1024;
+/// The number of metrics in a summary, which every affected target keeps.
+const MAX_METRICS: usize = 32;
+const REPEATED: &str = "exposed more than once by the target";
+
 /// The samples that a successful scrape dropped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DroppedSamples {
@@ -22,6 +28,23 @@ pub struct DroppedSamples {
     pub count: usize,
     /// The series of the first sample, and the reason.
     pub first: Box<str>,
+    /// The affected metrics.
+    pub by_metric: Vec<DroppedOfMetric>,
+    /// Whether `by_metric` covers all samples, apart from those of series that are invalid or over a limit.
+    pub is_complete: bool,
+    /// The number of samples that exceeded a series limit.
+    pub limited: usize,
+    /// The number of samples that are invalid, so that their metric may be unknown.
+    pub invalid: usize,
+}
+
+/// The samples of one metric that a scrape dropped.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DroppedOfMetric {
+    /// The name of the metric.
+    pub name: Box<str>,
+    /// The series that are left without a sample. A repeated series keeps its first one.
+    pub lost_series: usize,
 }
 
 impl fmt::Display for DroppedSamples {
@@ -37,9 +60,39 @@ impl Appender<'_> {
     /// Records that a sample of a row was dropped.
     #[cold]
     pub(super) fn record_dropped(&mut self, row: u32, reason: impl Into<Cow<'static, str>>) {
+        self.record_row(row, reason, false);
+    }
+
+    /// Records that a further sample of a row was dropped.
+    #[cold]
+    pub(super) fn record_repeated(&mut self, row: u32) {
+        self.record_row(row, REPEATED, true);
+    }
+
+    fn record_row(&mut self, row: u32, reason: impl Into<Cow<'static, str>>, has_sample: bool) {
         if self.first_dropped.is_none() {
             self.first_dropped = Some((row, reason.into()));
         }
+        if self.dropped_rows.len() < MAX_RECORDED_ROWS {
+            self.dropped_rows.push((row, has_sample));
+        }
+    }
+
+    /// Returns the metrics of the dropped samples, and whether those are all.
+    fn dropped_by_metric(&self) -> (Vec<DroppedOfMetric>, bool) {
+        let finder = RowFinder::new(&self.target.layout);
+        let mut metrics: Vec<DroppedOfMetric> = Vec::new();
+
+        for &(row, has_sample) in &self.dropped_rows {
+            let name = self.series(&finder, row).metric_name();
+            let lost_series = usize::from(!has_sample);
+            match metrics.iter().position(|metric| *metric.name == *name) {
+                Some(index) => metrics[index].lost_series += lost_series,
+                None if metrics.len() == MAX_METRICS => return (metrics, false),
+                None => metrics.push(DroppedOfMetric { name: name.into(), lost_series }),
+            }
+        }
+        (metrics, self.dropped_rows.len() < MAX_RECORDED_ROWS)
     }
 
     /// Rejects a new series and remembers its text. Returns the pseudo-row of rejected series.
@@ -66,6 +119,16 @@ impl Appender<'_> {
         });
         let described = (counts.limited > 0).then(|| self.series_limit_reason()).or(described);
         let first = described.or_else(|| self.target.rejection_reason.clone()).unwrap_or_default();
-        (count > 0).then_some(DroppedSamples { count, first })
+        (count > 0).then(|| {
+            let (by_metric, is_complete) = self.dropped_by_metric();
+            DroppedSamples {
+                count,
+                first,
+                by_metric,
+                is_complete,
+                limited: counts.limited,
+                invalid: counts.invalid,
+            }
+        })
     }
 }

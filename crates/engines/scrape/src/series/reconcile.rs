@@ -90,7 +90,7 @@ impl Appender<'_> {
     /// Handles a new series that duplicates `row` under another text.
     fn record_duplicate(&mut self, number: u32, row: u32) {
         self.counts.duplicates += 1;
-        self.record_dropped(row, "exposed more than once by the target");
+        self.record_repeated(row);
         // Rows beyond the layout are renumbered at the commit, so their aliases are learned again in the next
         // scrape.
         if (row as usize) < self.rows {

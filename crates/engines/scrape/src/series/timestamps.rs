@@ -128,7 +128,7 @@ impl Appender<'_> {
     pub(super) fn put_repeated_sample(&mut self, row: u32, value: f64, bits: u64, timestamp: Option<i64>) {
         let Some(timestamp) = timestamp else {
             self.counts.duplicates += 1;
-            return self.record_dropped(row, "exposed more than once by the target");
+            return self.record_repeated(row);
         };
         self.counts.accepted += 1;
 

@@ -47,6 +47,8 @@ pub struct TargetStatus {
     pub failure_kind: Option<FailureKind>,
     /// Describes the samples that the last successful scrape dropped. Empty if there were none.
     pub warning: Box<str>,
+    /// The samples that `warning` is about.
+    pub dropped: Option<Arc<crate::series::DroppedSamples>>,
     /// When the last scrape began, in milliseconds since the epoch; 0 if there was none.
     pub last_scrape: i64,
     /// The number of scrapes on this node.

@@ -376,7 +376,7 @@ fn report_health<D: Discovery>(
 ) {
     if !info.arguments_error.is_empty() {
         let error = error_kind.error(&info.arguments_error);
-        context.health().unhealthy(error.context("keeping the last valid arguments"));
+        context.health().broken(error.context("keeping the last valid arguments"));
     } else if !info.last_error.is_empty() {
         let error = error_kind.error(&info.last_error);
         context.health().unhealthy(error.context(describe_stale_targets(info, is_current)));

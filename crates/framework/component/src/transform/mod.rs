@@ -10,7 +10,7 @@ use model::flow::Signal;
 use syntax::{Block, Stability};
 
 pub use self::adapter::TransformComponent;
-pub use self::parts::{Admission, Buffering, Flush, LabelEditor, Parts, PeerInput, Staged};
+pub use self::parts::{Admission, Buffering, DroppingStage, Flush, LabelEditor, Parts, PeerInput, Staged};
 use crate::component::BuildError;
 use crate::context::Setup;
 use crate::fanout::Fanout;

@@ -129,8 +129,23 @@ pub trait LabelEditor {
 /// A transform that consists of stages or rules.
 pub trait Staged<S: Signal> {
     /// Processes one item in place of [`Transform::apply`](super::Transform::apply), for live debugging.
-    /// Returns the name of the stage that dropped it.
-    fn trace(&self, data: S::Data<'_>, next: &Fanout<S>) -> Option<String>;
+    /// Returns the stage that dropped it.
+    fn trace(&self, data: S::Data<'_>, next: &Fanout<S>) -> Option<DroppingStage>;
+}
+
+/// The stage or rule that has dropped an item.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DroppingStage {
+    /// Completes the phrase "dropped by".
+    pub description: String,
+    /// The name of each enclosing block and of its own, with the index among the blocks of that name.
+    pub path: Vec<(&'static str, usize)>,
+}
+
+impl From<String> for DroppingStage {
+    fn from(description: String) -> Self {
+        Self { description, path: Vec::new() }
+    }
 }
 
 /// A transform that exchanges data with its instances on other nodes.

@@ -16,7 +16,7 @@ async fn running_component_reports_its_own_health() {
     assert_eq!(harness.health("fake.node.a").0, "healthy");
     harness.director.send_command("fake.node.a", FakeCommand::Unhealthy("the receiver rejects writes"));
     assert_eq!(harness.wait_for_health("fake.node.a", "unhealthy").await, "the receiver rejects writes");
-    assert_eq!(harness.controller.unhealthy(), ["fake.node.a"]);
+    assert!(harness.controller.unhealthy().is_empty(), "a restart would not repair the receiver");
     harness.director.send_command("fake.node.a", FakeCommand::Healthy("writes again"));
     assert_eq!(harness.wait_for_health("fake.node.a", "healthy").await, "writes again");
     assert!(harness.controller.unhealthy().is_empty());

@@ -149,13 +149,14 @@ async fn graph_metrics_count_components_and_edges() {
     let harness = start_harness().await;
     harness.director.send_command("fake.node.write", FakeCommand::Unhealthy("rejected"));
     harness.wait_for_health("fake.node.write", "unhealthy").await;
+    // As in Alloy, a backend that fails does not count as an unhealthy component.
     assert_has_sample(
         &harness,
-        "alloy_component_controller_running_components{controller_id=,controller_path=/,health_type=healthy} 2",
+        "alloy_component_controller_running_components{controller_id=,controller_path=/,health_type=healthy} 3",
     );
     assert_has_sample(
         &harness,
-        "alloy_component_controller_running_components{controller_id=,controller_path=/,health_type=unhealthy} 1",
+        "collector_component_failing{component_id=fake.node.write,component_path=/} 1",
     );
     assert_has_sample(
         &harness,

@@ -105,7 +105,7 @@ impl<U: scrape::fetch::Transport + sink::Transport + 'static> Process<U> {
 
     /// Shuts down as after SIGTERM, and fails if SIGKILL would have followed.
     pub async fn shut_down(&self) -> Result<(), StepError> {
-        let shutdown = SHUTDOWN.run(&self.controller, Some(&self.cluster), || ());
+        let shutdown = SHUTDOWN.run(&self.controller, Some(&self.cluster), || (), async {});
 
         let finished = tokio::time::timeout(SHUTDOWN.grace_period, shutdown).await;
         finished.map_err(|_| "a node did not stop within its grace period".into())

@@ -254,6 +254,18 @@ impl Inquiry<'_> {
 
     /// Adds the parts of the subject that have no target.
     async fn add_unscraped(&self, subject: &Subject<'_>, mut diagnosis: Diagnosis) -> Diagnosis {
+        if let Some(namespace) = subject.query.namespace() {
+            let mut broken = monitors::broken_in(self.api, self.components, namespace).await;
+            broken.truncate(MAX_OTHER_CAUSES);
+            if diagnosis.result.outcome == Outcome::Sent
+                && self.question.metric.is_empty()
+                && !broken.is_empty()
+            {
+                let first = Step { outcome: Outcome::Partial, ..broken.remove(0) };
+                broken.push(std::mem::replace(&mut diagnosis.result, first));
+            }
+            diagnosis.others.splice(..0, broken);
+        }
         if let Some(pod) = subject.unscraped_pods.first() {
             let text = format!("pod/{pod}");
             let query = TargetQuery::Name(Name::new(&text));

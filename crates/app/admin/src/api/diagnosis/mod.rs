@@ -11,7 +11,6 @@ mod monitors;
 pub(crate) mod pipeline;
 mod pushes;
 pub(crate) mod query;
-mod rejections;
 pub mod report;
 pub(crate) mod response;
 mod rules;
@@ -159,8 +158,7 @@ pub(crate) async fn get(State(api): State<Api>, Query(query): Query<Parameters>)
     respond_on_data_runtime(&data, response).await
 }
 
-/// Diagnoses a target. An empty `target` or `metric` means all, and an empty `signal` means the first one
-/// that has the target.
+/// Diagnoses a target. An empty `target` or `metric` means all, and so does an empty `signal`.
 pub(crate) async fn diagnose(
     api: &Api,
     target: &str,
@@ -175,11 +173,34 @@ pub(crate) async fn diagnose(
         return Ok((finding.diagnosis, finding.warnings));
     }
 
-    let (of_metrics, is_found) = diagnose_metrics(api, &question).await?;
-    if is_found || !signal.is_empty() || !metric.is_empty() {
-        return Ok(of_metrics);
+    if !signal.is_empty() || !metric.is_empty() {
+        return Ok(diagnose_metrics(api, &question).await?.0);
     }
-    Ok(diagnose_logs_and_traces(api, target).await.unwrap_or(of_metrics))
+
+    let (of_metrics, of_others) =
+        tokio::join!(diagnose_metrics(api, &question), diagnose_logs_and_traces(api, target));
+    let ((mut diagnosis, warnings), is_found) = of_metrics?;
+    match of_others {
+        Some(others) if !is_found => return Ok(others),
+        Some((others, _)) => add_other_signal(&mut diagnosis, others.result),
+        None => {}
+    }
+    Ok((diagnosis, warnings))
+}
+
+/// Adds the result for the logs or the traces of a subject to that for its metrics.
+fn add_other_signal(diagnosis: &mut Diagnosis, mut other: report::Step) {
+    // Most pods have no logs or spans in a given few seconds, so only a certain loss changes the result.
+    let is_loss =
+        matches!(other.outcome, Outcome::NotSent | Outcome::Partial) && other.stage != report::Stage::Source;
+    if is_loss && diagnosis.result.outcome == Outcome::Sent {
+        let text = format!("the metrics are sent, but {}", other.text);
+        other = std::mem::replace(
+            &mut diagnosis.result,
+            report::Step { outcome: Outcome::Partial, text, ..other },
+        );
+    }
+    diagnosis.others.insert(0, other);
 }
 
 /// Tries each meaning of the question. Also returns whether one is known to apply.

@@ -35,15 +35,31 @@ pub(super) async fn causes(api: &Api, components: &[ComponentInfo], subject: &Su
     let mut causes = Vec::new();
     let mut active = Vec::new();
     let mut ignored = Vec::new();
+    let mut views = Vec::new();
+    for component in components.iter().filter(|component| kinds(&component.name).is_some()) {
+        views.push((component, api.inspection.monitors(&component.id).await.unwrap_or_default()));
+    }
 
-    for component in components {
+    causes.extend(unread_kind(components, subject));
+    let namespace = subject.objects.first().map(|object| &object.namespace);
+    let has_own_monitor = views
+        .iter()
+        .flat_map(|(_, views)| views)
+        .any(|view| Some(&view.namespace) == namespace && is_named_after(view, subject));
+
+    for (component, views) in views {
         let Some((kind, selects)) = kinds(&component.name) else { continue };
         let Some(arguments) = arguments_of::<Arguments>(api, &component.id) else { continue };
         causes.extend(discovery::failure(api, component));
         causes.extend(restriction(component, &arguments));
 
-        for view in api.inspection.monitors(&component.id).await.unwrap_or_default() {
+        for view in views {
             let monitor = Monitor::new(kind, selects, view, subject);
+            // Labels and names are unique only within a namespace, so another team's monitor may have them too.
+            if has_own_monitor && namespace.is_some_and(|namespace| monitor.is_confined_outside(namespace)) {
+                active.push(monitor.title);
+                continue;
+            }
             let rule_location = |index| api.controller.block_location(&component.id, &[("rule", index)]);
 
             causes.extend(monitor.causes(&rule_location));
@@ -59,6 +75,36 @@ pub(super) async fn causes(api: &Api, components: &[ComponentInfo], subject: &Su
     // Several components can divide the monitors among themselves.
     causes.extend(ignored.into_iter().filter(|(title, _)| !active.contains(title)).map(|(_, cause)| cause));
     causes
+}
+
+/// Returns the monitors of a namespace that cannot be applied, or whose discovery fails.
+pub(super) async fn broken_in(api: &Api, components: &[ComponentInfo], namespace: &str) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for component in components {
+        let Some((kind, _)) = kinds(&component.name) else { continue };
+        let views = api.inspection.monitors(&component.id).await.unwrap_or_default();
+        let broken = views.iter().filter(|view| view.namespace == namespace && !view.error.is_empty());
+        steps.extend(broken.map(|view| failure(&format!("{kind} {namespace}/{}", view.name), view)));
+    }
+    steps
+}
+
+fn failure(title: &str, view: &MonitorView) -> Step {
+    let remedy = "Correct the monitor, or create or grant access to what it refers to.";
+    Step::failed(Stage::Monitor, format!("{title} cannot be applied: {}", view.error)).with_remedy(remedy)
+}
+
+/// Reports that the subject is a monitor of a kind that no component reads.
+fn unread_kind(components: &[ComponentInfo], subject: &Subject<'_>) -> Option<Cause> {
+    let TargetQuery::Monitor(monitor) = subject.query else { return None };
+    let mut read = components.iter().filter_map(|component| kinds(&component.name));
+    if read.any(|(kind, _)| kind.eq_ignore_ascii_case(monitor.kind)) {
+        return None;
+    }
+
+    let plural = format!("{}s", monitor.kind.to_lowercase());
+    let step = Step::failed(Stage::Monitor, format!("no component reads {plural}"));
+    Some(Likelihood::Certain.of(step.with_remedy(format!("Add a prometheus.operator.{plural}."))))
 }
 
 async fn list_ignored(selects: Option<ObjectKind>, arguments: &Arguments) -> Vec<(MonitorView, Exclusion)> {
@@ -79,6 +125,16 @@ fn restriction(component: &ComponentInfo, arguments: &Arguments) -> Option<Cause
 
     (!arguments.namespaces.is_empty())
         .then(|| Likelihood::Remote.of(step.with_remedy("Extend its namespaces.")))
+}
+
+/// Whether the names suggest that the monitor is meant for the subject, as `cart-metrics` is for `cart`.
+fn is_named_after(monitor: &MonitorView, subject: &Subject<'_>) -> bool {
+    let extends = |long: &str, short: &str| {
+        long.strip_prefix(short).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
+    };
+    let queried = subject.query.name().map(|name| &name.object);
+    let mut names = subject.objects.iter().map(|object| &object.name).chain(queried);
+    names.any(|name| extends(name, &monitor.name) || extends(&monitor.name, name))
 }
 
 /// A monitor in relation to the subject.
@@ -109,6 +165,13 @@ impl<'a, 'q> Monitor<'a, 'q> {
         selected.max_by_key(|object| object.has_address)
     }
 
+    /// Whether the monitor belongs to another namespace, and selects only there.
+    fn is_confined_outside(&self, namespace: &str) -> bool {
+        let own = std::slice::from_ref(&self.view.namespace);
+        self.view.namespace != namespace
+            && self.view.selection.as_ref().is_some_and(|selection| selection.namespaces == own)
+    }
+
     fn covers_namespace(&self, object: &KubernetesObject) -> bool {
         let namespaces = self.view.selection.as_ref().map(|selection| &selection.namespaces);
         namespaces.is_some_and(|names| names.is_empty() || names.contains(&object.namespace))
@@ -119,15 +182,8 @@ impl<'a, 'q> Monitor<'a, 'q> {
         self.view.selection.as_ref()?.selector.iter().find(|required| !required.matches(&object.labels))
     }
 
-    /// Whether the names suggest that the monitor is meant for the subject, as `cart-metrics` is for `cart`.
     fn has_related_name(&self) -> bool {
-        let extends = |long: &str, short: &str| {
-            long.strip_prefix(short).is_some_and(|rest| rest.is_empty() || rest.starts_with('-'))
-        };
-        let queried = self.subject.query.name().map(|name| &name.object);
-        let mut names = self.subject.objects.iter().map(|object| &object.name).chain(queried);
-
-        names.any(|name| extends(name, &self.view.name) || extends(&self.view.name, name))
+        is_named_after(&self.view, self.subject)
     }
 
     /// Whether the monitor selects no target at all, which suggests a mistake.
@@ -169,20 +225,15 @@ impl<'a, 'q> Monitor<'a, 'q> {
             } else {
                 Likelihood::Filtered(JobFit::SELECTED)
             };
-            let step = Step::failed(
-                Stage::Monitor,
-                format!("{} cannot be applied: {}", self.title, self.view.error),
-            );
-            causes.push(likelihood.of(step.with_remedy("Correct the monitor, or create what it refers to.")));
+            causes.push(likelihood.of(failure(&self.title, &self.view)));
         }
         causes
     }
 
     /// Returns why a monitor that is the subject has no targets.
     fn without_targets(&self, rule_location: &dyn Fn(usize) -> Option<String>) -> Option<Cause> {
-        let step = if self.view.jobs.is_empty() && !self.view.error.is_empty() {
-            Step::failed(Stage::Monitor, format!("{} cannot be applied: {}", self.title, self.view.error))
-                .with_remedy("Correct the monitor, or create what it refers to.")
+        let step = if self.is_idle() && !self.view.error.is_empty() {
+            failure(&self.title, &self.view)
         } else if self.is_idle() {
             Step::failed(Stage::Monitor, format!("{} selects nothing that has an address", self.title))
                 .with_remedy("Run collector explain for a pod that it should select.")

@@ -12,13 +12,13 @@ use crate::api::selector;
 
 pub(super) const ADDRESS: &str = "__address__";
 /// Each list has the discovered label before the usual target label.
-pub(super) const NAMESPACE: [&str; 2] = ["__meta_kubernetes_namespace", "namespace"];
-pub(super) const POD: [&str; 2] = ["__meta_kubernetes_pod_name", "pod"];
+pub(crate) const NAMESPACE: [&str; 2] = ["__meta_kubernetes_namespace", "namespace"];
+pub(crate) const POD: [&str; 2] = ["__meta_kubernetes_pod_name", "pod"];
 pub(super) const SERVICE: [&str; 3] = ["__meta_kubernetes_service_name", "__meta_consul_service", "service"];
 const ADDRESSES: [&str; 4] = [ADDRESS, "instance", "__param_target", "__meta_kubernetes_node_name"];
 
 /// Returns the value of the first of these labels that is present.
-pub(super) fn first_of<'a>(labels: &'a LabelsBuilder, names: &[&str]) -> Option<&'a str> {
+pub(crate) fn first_of<'a>(labels: &'a LabelsBuilder, names: &[&str]) -> Option<&'a str> {
     names.iter().find_map(|name| labels.get(name))
 }
 
@@ -146,6 +146,15 @@ impl TargetQuery {
     pub const fn name(&self) -> Option<&Name> {
         match self {
             Self::Name(name) => Some(name),
+            _ => None,
+        }
+    }
+
+    /// Returns the namespace, if the query selects nothing else.
+    pub fn namespace(&self) -> Option<&str> {
+        let Self::Selector(selector) = self else { return None };
+        match Vec::from_iter(selector.matchers())[..] {
+            [("namespace", MatchOperator::Equal, namespace)] => Some(namespace),
             _ => None,
         }
     }

@@ -128,6 +128,9 @@ pub struct Step {
     pub location: String,
     /// What the user can do, or empty.
     pub remedy: String,
+    /// Whether it states only that nothing was found, without a rule or a component that is responsible.
+    #[serde(skip)]
+    pub is_general: bool,
 }
 
 impl Step {
@@ -141,6 +144,13 @@ impl Step {
 
     pub(crate) fn failed(stage: Stage, text: impl AsRef<str>) -> Self {
         Self::new(stage, Outcome::NotSent, text)
+    }
+
+    /// Reports a loss of a component, which may or may not concern the subject.
+    pub(crate) fn of_loss(stage: Stage, loss: &crate::api::flows::LossKey) -> Self {
+        let text =
+            format!("{} has just lost {} because {}", loss.component, loss.items, loss.cause.description());
+        Self::new(stage, Outcome::Unconfirmed, text).with_remedy(loss.cause.remedy())
     }
 
     pub(crate) fn at(self, location: &str) -> Self {

@@ -48,8 +48,7 @@ pub(crate) async fn on_node(api: &Api, node: &str, target: TargetRef) -> Result<
 /// Fetches a target's response on its owner.
 #[derive(Clone)]
 pub(super) struct FetchResponse {
-    /// Whether the sender is this node or an authenticated peer, which has checked the right of its client.
-    /// Any local user could join a cluster without a key.
+    /// Whether the sender is this node or an authenticated peer.
     pub trusts_sender: bool,
 }
 
@@ -61,14 +60,8 @@ impl PeerCall for FetchResponse {
 
 impl NodeQuery for FetchResponse {
     async fn respond(&self, api: &Api, target: &TargetRef) -> Result<TargetResponse, String> {
-        match api.controller.live_debugging() {
-            Some(false) => Err(format!("live debugging is disabled on {}", api.name)),
-            None if !self.trusts_sender => Err(format!(
-                "the cluster has no key; send the request to {} itself, or set --cluster.key-file",
-                api.name
-            )),
-            Some(true) | None => local(api, target).await,
-        }
+        crate::access::require_trusted_peer(api, self.trusts_sender)?;
+        local(api, target).await
     }
 }
 

@@ -179,6 +179,8 @@ pub(super) struct PoolFilter {
     job: Option<String>,
     /// Whether the query names the pool, its component or its monitor.
     is_named: bool,
+    /// Whether the query is the namespace of its monitor. That includes the targets without a namespace.
+    is_in_namespace: bool,
 }
 
 impl PoolFilter {
@@ -189,11 +191,14 @@ impl PoolFilter {
             TargetQuery::Monitor(monitor) => monitor.namespace_of_pool(pool).is_some(),
             _ => false,
         };
-        Self { job, is_named }
+        let namespace = super::workload::monitor_namespace(pool);
+        Self { job, is_named, is_in_namespace: namespace.is_some() && namespace == subject.query.namespace() }
     }
 
     pub fn matches(&self, subject: &Subject<'_>, labels: &LabelsBuilder) -> bool {
-        self.is_named || subject.matches(labels, self.job.as_deref())
+        self.is_named
+            || (self.is_in_namespace && first_of(labels, &NAMESPACE).is_none())
+            || subject.matches(labels, self.job.as_deref())
     }
 }
 

@@ -7,18 +7,17 @@ use std::time::{Duration, Instant};
 use model::{Layout, SeriesRef};
 use prometheus_components::remote_write::sent::{SentSeries, SentSnapshot};
 use runtime::ComponentInfo;
+use self_metrics::LossCause;
 use serde::{Deserialize, Serialize};
 
 use super::gap::Gaps;
 use super::items::drops::{self, DroppingComponent};
 use super::pipeline::{OperationId, PipelineBuilder};
-use super::rejections::Rejection;
 use super::report::{Diagnosis, Outcome, Stage, Step};
 use super::subject::{MAX_PODS, Subject};
 use super::tally::Tally;
 use super::{series, survey};
 use crate::Api;
-use crate::api::delivery;
 use crate::topology::Topology;
 use crate::ui::number;
 
@@ -116,7 +115,7 @@ pub(super) struct WriterSearch<'a> {
 type SelectedSeries<'a> = (SeriesRef<'a>, Vec<&'a str>);
 
 impl WriterSearch<'_> {
-    pub fn run(&self, rejections: Vec<Rejection>) -> Sent {
+    pub fn run(&self) -> Sent {
         // Earlier pushes may have passed through rules that no longer apply.
         let loaded_at = self.api.controller.loads().borrow().finished_at;
         let since_load = loaded_at.map_or(Duration::MAX, |time| time.elapsed().unwrap_or_default());
@@ -155,10 +154,37 @@ impl WriterSearch<'_> {
         }
 
         if !selected.is_empty() {
-            let diagnosis = self.follow(&selected, &sent, rejections);
+            let mut diagnosis = self.follow(&selected, &sent);
+            if diagnosis.result.outcome == Outcome::Sent {
+                let writers = selected.values().flat_map(|(_, writers)| writers.iter().copied());
+                self.earlier_losses(writers.collect()).qualify(&mut diagnosis);
+            }
             sent.diagnoses.push(diagnosis);
         }
         sent
+    }
+
+    /// Reports the aggregates and connectors before `writers` that lose input at a limit. Their series arrive,
+    /// but their values may be too low.
+    fn earlier_losses(&self, writers: HashSet<&str>) -> Gaps {
+        let topology = Topology::read(&self.api.controller, self.components);
+        let upstream: HashSet<&str> = writers.into_iter().flat_map(|id| topology.upstream(id)).collect();
+        let mut gaps = Gaps::default();
+
+        for loss in self.api.flows.ongoing_losses(&self.api.controller) {
+            let is_stateful = |component: &&ComponentInfo| {
+                component.id == loss.component
+                    && (component.name == "prometheus.aggregate" || component.name.starts_with("otelcol."))
+            };
+            let is_at_limit = matches!(loss.cause, LossCause::Memory | LossCause::Limit);
+            if let Some(component) = self.components.iter().find(is_stateful)
+                && is_at_limit
+                && upstream.contains(&*loss.component)
+            {
+                gaps.add(Step::of_loss(Stage::Aggregation, &loss).at(&component.location));
+            }
+        }
+        gaps
     }
 
     /// Whether the writer has received a push with a matching series within `max_age`.
@@ -220,16 +246,10 @@ impl WriterSearch<'_> {
         count
     }
 
-    fn follow(
-        &self,
-        selected: &BTreeMap<u64, SelectedSeries<'_>>,
-        sent: &Sent,
-        rejections: Vec<Rejection>,
-    ) -> Diagnosis {
+    fn follow(&self, selected: &BTreeMap<u64, SelectedSeries<'_>>, sent: &Sent) -> Diagnosis {
         let api = self.api;
         let mut builder = PipelineBuilder::without_target(api, self.components, PUSH_INTERVAL);
-        builder.statuses = delivery::local_endpoints(&api.controller, &api.flows);
-        builder.rejections = rejections;
+        builder.endpoints = api.controller.endpoints();
         let (mut pipeline, writers) = builder.build_writers();
 
         let mut tally = Tally::of_writers(sent.is_pushed);

@@ -18,7 +18,7 @@ use super::report::{Outcome, Stage, Step};
 use super::search::{self, MAX_TARGETS, PoolFilter};
 use super::sent::{self, Sent, WriterSearch};
 use super::subject::Subject;
-use super::{Question, exporter, rejections, series};
+use super::{Question, exporter, series};
 use crate::Api;
 use crate::api::peer_query::{self, MissingNode, NodeQuery};
 
@@ -191,7 +191,6 @@ pub(super) fn lost_nodes(api: &Api) -> Gaps {
 /// Surveys this node.
 async fn local(api: Api, question: Question) -> Result<Survey, String> {
     let components = api.controller.components();
-    let rejections = rejections::local(&api, &components).await;
 
     let query = TargetQuery::parse(&question.target)?;
     let subject = Subject::for_series(&query, &question.target);
@@ -218,7 +217,7 @@ async fn local(api: Api, question: Question) -> Result<Survey, String> {
             own_targets: &own_targets,
             deadline: Instant::now() + TIME_LIMIT,
         };
-        survey.sent = search.run(rejections);
+        survey.sent = search.run();
 
         // The name of a scrape job stands for its targets, unless pushes with that name were found.
         if !survey.sent.is_pushed && !search::pools_named(&api, &subject).is_empty() {
@@ -337,7 +336,7 @@ impl TargetScan<'_> {
 
         let sample = if status.health == Health::Down {
             self.survey.down.entry(String::new()).or_default()
-        } else if is_dropped || !status.warning.is_empty() {
+        } else if is_dropped || status.dropped.is_some() {
             &mut self.survey.limited
         } else if has_metric {
             &mut self.survey.exposing

@@ -19,8 +19,7 @@ use super::series::{SUFFIXES, is_of_metric};
 use super::subject::Subject;
 use super::suggestions::Suggestions;
 use super::tally::Tally;
-use super::{exporter, rejections, response, timestamps};
-use crate::api::delivery;
+use super::{exporter, response, timestamps};
 use crate::api::peer_query::{self, NodeQuery};
 use crate::ui::{count, number};
 use crate::{Api, advice};
@@ -151,10 +150,8 @@ async fn trace(api: &Api, request: &TraceRequest, subject: Option<&Subject<'_>>)
         Ok(Vec::new())
     };
 
-    let rejections = rejections::local(api, &components).await;
     let mut builder = PipelineBuilder::new(api, &components, &target, inspector.config());
-    builder.statuses = delivery::local_endpoints(&api.controller, &api.flows);
-    builder.rejections = rejections;
+    builder.endpoints = api.controller.endpoints();
     let (pipeline, entries) = builder.build(&job);
 
     let mut walk =
@@ -178,12 +175,8 @@ async fn trace(api: &Api, request: &TraceRequest, subject: Option<&Subject<'_>>)
         diagnosis
     };
 
-    if diagnosis.result.outcome == Outcome::Sent && series.is_named_in_warning() {
-        let step = Step::new(
-            Stage::Limit,
-            series.outcome_of_warning(),
-            format!("the last scrape of {} {}", target.url, status.warning),
-        );
+    if let Some(outcome) = series.outcome_of_drops().filter(|_| diagnosis.result.outcome == Outcome::Sent) {
+        let step = Step::new(Stage::Limit, outcome, series.describe_drops(&target));
         diagnosis.result = step.at(job.location()).with_remedy("Correct these samples at the target.");
     }
 
@@ -242,11 +235,7 @@ fn first_scrape(api: &Api, target: &Target) -> Step {
 fn last_scrape(target: &Target, status: &TargetStatus) -> Step {
     let url = &target.url;
     if status.health == Health::Down {
-        let after_url = status
-            .last_error
-            .split_once(": ")
-            .filter(|(start, _)| start.contains("://") && !start.contains(' '));
-        let error = after_url.map_or(&*status.last_error, |(_, error)| error);
+        let error = crate::api::listing::cause(url, &status.last_error);
         let remedy = status
             .failure_kind
             .and_then(advice::for_scrape)
@@ -307,23 +296,30 @@ impl<'a> TargetSeries<'a> {
         is_of_metric(self.metric, name)
     }
 
-    /// Whether the scrape has dropped samples of the metric, such as those with invalid timestamps.
-    fn is_named_in_warning(&self) -> bool {
-        let mut words = self.status.warning.split([' ', '{', '"']).map(|word| word.trim_end_matches(':'));
-        words.any(|word| !word.is_empty() && self.is_requested(word))
+    /// Returns the effect of the samples that the scrape has dropped, such as those with invalid timestamps,
+    /// if they may belong to the metric. The job's series limits are a step of the pipeline.
+    fn outcome_of_drops(&self) -> Option<Outcome> {
+        let dropped = self.status.dropped.as_ref()?;
+        let of_metric =
+            Vec::from_iter(dropped.by_metric.iter().filter(|metric| self.is_requested(&metric.name)));
+        if of_metric.is_empty() {
+            let has_invalid = self.metric.is_empty() && dropped.invalid > 0;
+            return has_invalid
+                .then_some(Outcome::Partial)
+                .or((!dropped.is_complete).then_some(Outcome::Unconfirmed));
+        }
+
+        let lost: usize = of_metric.iter().map(|metric| metric.lost_series).sum();
+        let requested = self.iter().filter(|series| self.is_requested(series.metric_name())).count();
+        Some(match (lost >= requested, dropped.is_complete) {
+            (true, _) => Outcome::NotSent,
+            (false, true) => Outcome::Partial,
+            (false, false) => Outcome::Unconfirmed,
+        })
     }
 
-    /// Returns the effect of those dropped samples. A duplicate, unlike a wrong time, leaves a valid sample.
-    fn outcome_of_warning(&self) -> Outcome {
-        let warning = &self.status.warning;
-        let dropped: usize = warning.split(' ').find_map(|word| word.parse().ok()).unwrap_or(0);
-        let requested = self.iter().filter(|series| self.is_requested(series.metric_name())).count();
-
-        if dropped >= requested && warning.contains("timestamp is more than") {
-            Outcome::NotSent
-        } else {
-            Outcome::Partial
-        }
+    fn describe_drops(&self, target: &Target) -> String {
+        format!("the last scrape of {} {}", target.url, self.status.warning)
     }
 
     /// Whether the job may have dropped or renamed series. Layouts also do not mark native histograms.
@@ -352,8 +348,10 @@ impl<'a> TargetSeries<'a> {
                 ..gap
             };
         }
-        if self.is_named_in_warning() {
-            let text = format!("the last scrape of {} {}", target.url, self.status.warning);
+        // The metric of an invalid series is unknown.
+        let has_invalid = self.status.dropped.as_ref().is_some_and(|dropped| dropped.invalid > 0);
+        if has_invalid || self.outcome_of_drops().is_some() {
+            let text = format!("no series of {metric} was accepted, and {}", self.describe_drops(target));
             return Step::failed(Stage::Response, text).with_remedy("Correct these samples at the target.");
         }
 

@@ -55,8 +55,7 @@ pub(super) struct Cause {
 
 /// Whether a result states only that nothing was found, without a rule or a component that is responsible.
 pub(super) fn names_no_cause(result: &Step) -> bool {
-    result.outcome == Outcome::NotFound
-        || [ADD_JOB, CHECK_PUSHES].iter().any(|remedy| result.remedy.contains(remedy))
+    result.outcome == Outcome::NotFound || result.is_general
 }
 
 /// Adds a pod that matches a selector but has no target, with the first of its sorted `causes`.
@@ -124,10 +123,12 @@ fn unscraped(subject: Subject<'_>, cause: Option<Step>, has_jobs: bool) -> Diagn
         Step::failed(Stage::Discovery, text).with_remedy(CHECK_PUSHES)
     };
 
+    let general = Step { is_general: true, ..general };
     let result = match cause {
         // Such a cause is about a component, and may have nothing to do with the subject.
         Some(cause) if cause.outcome == Outcome::NotFound => Step {
             outcome: general.outcome,
+            is_general: true,
             text: format!("{}, possibly because {}", general.text, cause.text),
             remedy: format!("{} {}", general.remedy, cause.remedy),
             ..cause

@@ -123,8 +123,15 @@ impl Workload {
 
 /// A monitor of the Prometheus Operator.
 pub(crate) struct MonitorName {
-    kind: &'static str,
+    pub kind: &'static str,
     pub path: ObjectPath,
+}
+
+/// Returns the namespace of the monitor that a pool belongs to.
+pub(super) fn monitor_namespace(pool: &str) -> Option<&str> {
+    let parts: Vec<&str> = pool.split('/').collect();
+    let is_kind = |part: &str| MONITOR_KINDS.iter().any(|kind| kind.eq_ignore_ascii_case(part));
+    parts.windows(3).find(|parts| is_kind(parts[0])).map(|parts| parts[1])
 }
 
 impl MonitorName {

@@ -1,5 +1,5 @@
 //! `/api/v1/cluster/history`: the problems, reloads and membership changes of the last day. Each node keeps
-//! its own in memory.
+//! its own in memory, and those that departing nodes have passed to it.
 
 mod recorder;
 pub mod timeline;
@@ -26,7 +26,7 @@ const MAX_FETCHED_EVENTS: usize = 20_000;
 
 /// A cloneable handle to this node's events.
 #[derive(Clone, Default)]
-pub struct History(Arc<Mutex<Timeline>>);
+pub struct History(Arc<Mutex<Excerpt>>);
 
 impl History {
     /// Records the events of a node until it shuts down.
@@ -55,18 +55,41 @@ impl History {
     }
 
     fn excerpt(&self, limit: usize) -> Excerpt {
-        let mut timeline = self.0.lock().clone();
-        Excerpt { omitted_until_ms: timeline.shrink(limit), timeline }
+        let mut excerpt = self.0.lock().clone();
+        excerpt.omitted_until_ms = excerpt.timeline.shrink(limit);
+        excerpt
+    }
+
+    /// Removes and returns the events of a node that stops. Its problems end now.
+    pub(crate) fn take(&self) -> Excerpt {
+        let mut excerpt = std::mem::take(&mut *self.0.lock());
+        excerpt.timeline.set_problems(Vec::new(), recorder::millis(std::time::SystemTime::now()));
+        excerpt
+    }
+
+    /// Adds the events of a node that has left, or of this node before its restart.
+    pub(crate) fn adopt(&self, other: Excerpt) {
+        self.0.lock().merge(other);
     }
 }
 
 /// The most relevant part of a timeline, and the peer response.
-#[derive(Default, serde::Deserialize, serde::Serialize)]
+#[derive(Clone, Default, serde::Deserialize, serde::Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct Excerpt {
     pub timeline: Timeline,
     /// The latest time of the events that exceed the limit.
     omitted_until_ms: Option<u64>,
+    /// The start of the oldest node that has contributed.
+    started_ms: Option<u64>,
+}
+
+impl Excerpt {
+    fn merge(&mut self, other: Self) {
+        self.timeline.merge(other.timeline);
+        self.omitted_until_ms = self.omitted_until_ms.max(other.omitted_until_ms);
+        self.started_ms = self.started_ms.into_iter().chain(other.started_ms).min();
+    }
 }
 
 /// Returns up to the requested number of a node's events.
@@ -92,10 +115,8 @@ pub(crate) async fn excerpt(api: &Api, limit: usize) -> (Excerpt, Vec<MissingNod
     let (responses, warnings) = peer_query::ask_others(api, &NodeHistory, &peer_limit, "its history").await;
 
     let mut all = api.history.excerpt(limit);
-    for (_, remote) in responses {
-        all.timeline.merge(remote.timeline);
-        all.omitted_until_ms = all.omitted_until_ms.max(remote.omitted_until_ms);
-    }
+    responses.into_iter().for_each(|(_, remote)| all.merge(remote));
+    all.timeline.mark_incomplete_before(all.started_ms.unwrap_or_default());
 
     all.omitted_until_ms = all.omitted_until_ms.max(all.timeline.shrink(limit));
     all.timeline.events.reverse();
@@ -104,7 +125,7 @@ pub(crate) async fn excerpt(api: &Api, limit: usize) -> (Excerpt, Vec<MissingNod
 
 /// Like [`excerpt`], with as many events as possible.
 pub(crate) async fn cluster_wide(api: &Api) -> (Timeline, Vec<MissingNode>) {
-    let (Excerpt { mut timeline, omitted_until_ms }, warnings) = excerpt(api, MAX_EVENTS).await;
+    let (Excerpt { mut timeline, omitted_until_ms, .. }, warnings) = excerpt(api, MAX_EVENTS).await;
 
     timeline.mark_incomplete_before(omitted_until_ms.unwrap_or_default());
     (timeline, warnings)

@@ -10,18 +10,18 @@ use crate::Api;
 use crate::api::failure_causes::MAX_NAMES;
 use crate::api::problems::{self, Problem};
 
-fn millis(time: SystemTime) -> u64 {
+pub(super) fn millis(time: SystemTime) -> u64 {
     problems::unix_millis(time).unwrap_or_default()
 }
 
-/// Names the first targets. It omits their number, because each change of the text starts a new event.
+/// Names the first targets, and gives the most common error.
 fn describe_down_targets(problem: &Problem) -> String {
     let names: BTreeSet<&str> =
         problem.causes.iter().flat_map(|cause| &cause.names).map(String::as_str).collect();
     let names = Vec::from_iter(names.into_iter().take(MAX_NAMES));
     let has_more = names.len() == MAX_NAMES && problem.down.is_some_and(|(down, _)| down > MAX_NAMES as u64);
 
-    format!("Targets are down: {}{}", names.join(", "), if has_more { " and more" } else { "" })
+    format!("{}{}: {}", names.join(", "), if has_more { " and more" } else { "" }, problem.error)
 }
 
 /// The state at the previous reading.
@@ -43,21 +43,31 @@ impl Recorder {
             Self { api, started_ms: now, read_at_ms: now, load_attempts, members: BTreeMap::new() };
 
         let event = recorder.membership(&recorder.api.name, "started", now);
-        *recorder.api.history.0.lock() = Timeline { complete_since_ms: now, events: vec![event] };
+        let timeline = Timeline { complete_since_ms: 0, events: vec![event] };
+        recorder.api.history.adopt(super::Excerpt {
+            timeline,
+            omitted_until_ms: None,
+            started_ms: Some(now),
+        });
         recorder
     }
 
     /// Records the changes since the previous call.
     pub fn read(&mut self) {
         let api = self.api.clone();
-        let problems = problems::local_problems(&api);
+        let mut problems = problems::local_problems(&api);
         let now = millis(SystemTime::now());
+        // The event of a loss lasts while items are lost, and belongs to the node that loses them.
+        problems.retain(|problem| {
+            let is_past = problem.loss.as_ref().is_some_and(|loss| loss.last_ms < self.read_at_ms);
+            problem.kind != problems::ProblemKind::Loss || (!is_past && *problem.nodes.concat() == *api.name)
+        });
 
-        let mut timeline = api.history.0.lock();
+        let timeline = &mut api.history.0.lock().timeline;
         timeline.set_problems(problems.into_iter().map(|problem| self.problem(problem, now)).collect(), now);
-        self.read_loads(&mut timeline, now);
+        self.read_loads(timeline, now);
         if let Some(cluster) = &api.cluster {
-            self.read_members(cluster, &mut timeline, now);
+            self.read_members(cluster, timeline, now);
         }
 
         timeline.expire(now);
@@ -82,14 +92,15 @@ impl Recorder {
     fn problem(&self, problem: Problem, now: u64) -> Event {
         // A component's state can be older than the problem, which the previous reading did not have.
         let start = problem.since_ms.unwrap_or(now).max(self.read_at_ms).min(now);
-        let (kind, what) = match problem.down {
-            Some(_) => (EventKind::Targets, describe_down_targets(&problem)),
-            None => (EventKind::Problem, problem.what),
+        // The summary identifies the event, so it does not change with the targets or their nodes.
+        let (kind, what, detail) = match problem.down {
+            Some(_) => (EventKind::Targets, "Targets are down".to_owned(), describe_down_targets(&problem)),
+            None => (EventKind::Problem, problem.what, problem.error),
         };
 
         Event {
             component: problem.component.unwrap_or_default(),
-            detail: problem.error,
+            detail,
             end_ms: None,
             ..self.instant(kind, what, start)
         }
@@ -124,8 +135,10 @@ impl Recorder {
                 None => self.membership(name, "left", now),
             };
 
-            // The node's own events have gone with it.
-            timeline.mark_incomplete_before(event.start_ms);
+            // A node that leaves passes its own events on.
+            if lost.iter().any(|node| node.name == *name) {
+                timeline.mark_incomplete_before(event.start_ms);
+            }
             timeline.push(event);
         }
 

@@ -75,7 +75,7 @@ impl Event {
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Timeline {
-    /// Earlier events may be missing, because a node has started or left, or the list was full.
+    /// Earlier events may be missing, because the cluster has started, a node was lost, or the list was full.
     pub complete_since_ms: u64,
     /// In a response, the newest comes first.
     pub events: Vec<Event>,

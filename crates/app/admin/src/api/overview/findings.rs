@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
 use super::report::{Finding, FindingKind};
-use crate::advice;
 use crate::api::failure_causes::{FailureCause, MAX_NAMES};
 use crate::api::problems::{self, Problem};
+use crate::api::problems::{ProblemKind, RecentLoss};
 use crate::ui::{count, format_duration, number};
 
 /// Problems with equal causes are one finding.
@@ -17,6 +17,7 @@ enum Cause {
     Targets {
         names: BTreeSet<String>,
         reason: String,
+        status: Option<u16>,
     },
     Receivers {
         hosts: BTreeSet<String>,
@@ -39,8 +40,11 @@ impl Cause {
             Some(cause) => Self::Targets {
                 names: cause.names.clone(),
                 reason: cause.advice.as_ref().unwrap_or(&cause.error).clone(),
+                status: cause.status,
             },
-            None if problem.receivers.is_empty() => Self::Error { what, error: problem.error.clone() },
+            None if problem.receivers.is_empty() && problem.loss.is_none() => {
+                Self::Error { what, error: problem.error.clone() }
+            }
             None => Self::Receivers {
                 hosts: problem.receivers.clone(),
                 what,
@@ -86,6 +90,13 @@ fn split_by_reason(problem: &Problem) -> Vec<Problem> {
         error: cause.error.clone(),
         advice: cause.advice.clone(),
         causes: vec![cause.clone()],
+        // A node of release 1.3.0 reports these only for the whole job.
+        nodes: if cause.nodes.is_empty() {
+            problem.nodes.clone()
+        } else {
+            cause.nodes.iter().cloned().collect()
+        },
+        since_ms: cause.since_ms.or(problem.since_ms),
         ..problem.clone()
     };
     problem.causes.iter().map(with_reason).collect()
@@ -126,11 +137,13 @@ impl Group {
     }
 
     fn kind(&self) -> FindingKind {
-        match self.problem.what.as_str() {
+        match self.problem.kind {
+            ProblemKind::Loss => FindingKind::Loss,
+            ProblemKind::DeadLetters => FindingKind::DeadLetters,
+            ProblemKind::DeadEnd => FindingKind::DeadEnd,
+            ProblemKind::DifferentConfigurations => FindingKind::DifferentConfigurations,
             _ if self.problem.down.is_some() => FindingKind::Targets,
             _ if !self.problem.receivers.is_empty() => FindingKind::Delivery,
-            problems::DEAD_END => FindingKind::DeadEnd,
-            problems::DIFFERENT_CONFIGURATIONS => FindingKind::DifferentConfigurations,
             _ => FindingKind::Other,
         }
     }
@@ -139,6 +152,9 @@ impl Group {
         let problem = &self.problem;
         if let Some(down) = problem.down {
             return problem.causes.first().map_or_else(|| problems::describe_down(down), targets_title);
+        }
+        if let Some(loss) = &problem.loss {
+            return loss_title(loss, problem);
         }
         if !problem.receivers.is_empty() {
             return receivers_title(problem);
@@ -153,11 +169,11 @@ impl Group {
             others => (format!("{first} and {}", count(others, "more component")), "are", "have"),
         };
 
-        match problem.what.as_str() {
-            problems::UNHEALTHY => format!("{subject} {is} unhealthy"),
-            problems::DEGRADED => format!("{subject} {is} degraded"),
-            problems::EXITED => format!("{subject} {has} exited"),
-            what => format!("{what}: {subject}"),
+        match problem.kind {
+            ProblemKind::Unhealthy => format!("{subject} {is} unhealthy"),
+            ProblemKind::Degraded => format!("{subject} {is} degraded"),
+            ProblemKind::Exited => format!("{subject} {has} exited"),
+            _ => format!("{}: {subject}", problem.what),
         }
     }
 
@@ -165,7 +181,7 @@ impl Group {
         match (self.problem.down, self.components.len()) {
             (Some(down), 1) => format!("{}.", problems::describe_down(down)),
             (Some(down), jobs) => format!("{} in {}.", problems::describe_down(down), count(jobs, "job")),
-            (None, _) => queue_impact(&self.problem),
+            (None, _) => self.problem.loss.as_ref().map_or_else(|| queue_impact(&self.problem), loss_impact),
         }
     }
 }
@@ -180,7 +196,7 @@ fn targets_title(cause: &FailureCause) -> String {
     }
 
     // Such a target responds, although its `up` is 0.
-    let exceeds_limit = cause.advice.as_deref() == Some(advice::SCRAPE_LIMIT);
+    let exceeds_limit = cause.exceeds_limit;
 
     match names.as_slice() {
         [name] if exceeds_limit => format!("{name} exceeds a scrape limit"),
@@ -194,11 +210,34 @@ fn receivers_title(problem: &Problem) -> String {
     let hosts = enumerate(&Vec::from_iter(&problem.receivers));
     let rejects = if problem.receivers.len() == 1 { "rejects" } else { "reject" };
 
-    match problem.what.as_str() {
-        problems::DELIVERY_FAILING => format!("Delivery to {hosts} is failing"),
-        problems::REJECTED => format!("{hosts} {rejects} data"),
-        problems::LARGE_SHARE_REJECTED => format!("{hosts} {rejects} a large share of the data"),
-        what => format!("{what} for {hosts}"),
+    match problem.kind {
+        ProblemKind::DeliveryFailing => format!("Delivery to {hosts} is failing"),
+        ProblemKind::LargeShareRejected => format!("{hosts} {rejects} a large share of the data"),
+        _ => format!("{} for {hosts}", problem.what),
+    }
+}
+
+fn loss_title(loss: &RecentLoss, problem: &Problem) -> String {
+    let hosts = enumerate(&Vec::from_iter(&problem.receivers));
+    let mut subject = format!("{} {}", number(loss.count), loss.items);
+    if !hosts.is_empty() {
+        subject += &format!(" for {hosts}");
+    }
+
+    match loss.cause {
+        Some(cause) if cause.is_uncertain() => {
+            format!("{subject} may have been lost because {}", cause.description())
+        }
+        Some(cause) => format!("{subject} were lost because {}", cause.description()),
+        None => format!("{subject} were rejected, and wait for a replay"),
+    }
+}
+
+fn loss_impact(loss: &RecentLoss) -> String {
+    let last = jiff::Timestamp::from_second((loss.last_ms / 1000) as i64).unwrap_or_default();
+    match loss.cause {
+        Some(_) => format!("The last loss was at {last}. It is listed for 30 minutes."),
+        None => format!("The last rejection was at {last}."),
     }
 }
 

@@ -13,9 +13,9 @@ use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
 use serde_json::json;
 
-use crate::api::delivery;
 use crate::api::flows::{self, Flow, FlowSummary};
 use crate::api::peer_query::{self, MissingNode};
+use crate::api::problems::ProblemKind;
 use crate::api::problems::{self, Problem};
 use crate::ui::{capitalize, count};
 use crate::{Api, not_ready_reason, respond_on_data_runtime, success_with_warnings};
@@ -39,6 +39,7 @@ struct Gaps {
     /// A failed scrape still sends `up` and the `scrape_*` series.
     are_all_targets_down: bool,
     has_rejections: bool,
+    has_losses: bool,
     /// The rates span a minute, so they still show output at the start of an outage.
     is_delivery_failing: bool,
 }
@@ -74,10 +75,12 @@ pub(crate) async fn cluster_wide(api: &Api) -> Overview {
         ..Overview::default()
     };
 
+    let has = |kind| problems.iter().any(|problem| problem.kind == kind);
     let gaps = Gaps {
         are_all_targets_down: are_all_targets_down(api, &problems, overview.nodes),
-        has_rejections: problems.iter().any(Problem::is_rejection),
-        is_delivery_failing: problems.iter().any(|problem| problem.what == problems::DELIVERY_FAILING),
+        has_rejections: has(ProblemKind::DeadLetters) || has(ProblemKind::LargeShareRejected),
+        has_losses: has(ProblemKind::Loss),
+        is_delivery_failing: has(ProblemKind::DeliveryFailing),
     };
 
     overview.state = overall_state(&overview);
@@ -95,9 +98,8 @@ fn signals(api: &Api, mut steps: BTreeMap<String, BTreeMap<u64, Flow>>) -> Vec<S
     // A writer without any input gets a row of zeros. An OpenTelemetry exporter has endpoints for the
     // signals that it is not meant to send, too.
     if !steps.is_empty() {
-        let endpoints = delivery::local_endpoints(&api.controller, &api.flows);
-        for endpoint in endpoints.iter().filter(|endpoint| !flows::OTLP_ITEM_KINDS.contains(&endpoint.items))
-        {
+        let endpoints = api.controller.endpoints().into_iter().map(|(_, report)| report);
+        for endpoint in endpoints.filter(|endpoint| !flows::OTLP_ITEM_KINDS.contains(&endpoint.items)) {
             steps.entry(endpoint.items.to_owned()).or_insert_with(|| BTreeMap::from([(0, Flow::default())]));
         }
     }
@@ -114,6 +116,8 @@ fn signals(api: &Api, mut steps: BTreeMap<String, BTreeMap<u64, Flow>>) -> Vec<S
             lost: flow.lost,
             unconfirmed: flow.unconfirmed,
             pending: flow.pending,
+            dead_letters: flow.dead_letters,
+            silent_seconds: flow.silent_seconds,
             age_seconds: flow.age_seconds,
             history: flow.history,
         })
@@ -139,7 +143,10 @@ fn overall_state(overview: &Overview) -> OverallState {
         OverallState::Failing
     } else if !overview.unreachable_nodes.is_empty() {
         OverallState::Incomplete
-    } else if !overview.warnings.is_empty() || !overview.lost_nodes.is_empty() {
+    } else if !overview.warnings.is_empty()
+        || !overview.lost_nodes.is_empty()
+        || overview.signals.iter().any(|flow| flow.silent_seconds > 0)
+    {
         OverallState::Warning
     } else {
         OverallState::Healthy
@@ -162,15 +169,26 @@ fn are_all_targets_down(api: &Api, problems: &[Problem], nodes: usize) -> bool {
         })
 }
 
-/// A signal without output is not reported as stalled, because a converter may send it as another kind.
 fn describe_flow(signals: &[SignalFlow], gaps: Gaps) -> String {
-    let delayed = signals.iter().filter(|flow| flow.age_seconds >= DELAYED_SECONDS);
-    let mut delayed: Vec<&str> = delayed.map(|flow| flow.signal.as_str()).collect();
-    delayed.dedup();
+    let signals_with = |selects: fn(&SignalFlow) -> bool| {
+        let mut names: Vec<&str> =
+            signals.iter().filter(|flow| selects(flow)).map(|flow| &*flow.signal).collect();
+        names.dedup();
+        names
+    };
+    let delayed = signals_with(|flow| flow.age_seconds >= DELAYED_SECONDS);
+    let mut stopped = signals_with(|flow| flow.silent_seconds > 0);
+    stopped.retain(|signal| !signals_with(|flow| flow.input_per_second > 0.0).contains(signal));
 
     let mut impairments = Vec::new();
     if gaps.are_all_targets_down {
         impairments.push("all scrapes are failing".to_owned());
+    }
+    if !stopped.is_empty() {
+        impairments.push(format!("{} have stopped arriving", findings::enumerate(&stopped)));
+    }
+    if gaps.has_losses {
+        impairments.push("data was lost in the last 30 minutes".to_owned());
     }
     if gaps.has_rejections {
         impairments.push("some data is rejected".to_owned());

@@ -56,14 +56,18 @@ pub struct SignalFlow {
     pub input_per_second: f64,
     /// Accepted by receivers, averaged over the last two steps.
     pub output_per_second: f64,
-    /// Filtered out or merged by the pipeline during the history.
+    /// Removed or merged by the user's rules during the history, and sent on no other branch.
     pub dropped: u64,
-    /// Rejected or discarded by writers during the history.
+    /// Removed for any other cause during the history.
     pub lost: u64,
     /// The part of `lost` that receivers may have stored.
     pub unconfirmed: u64,
-    /// Queued at the end of the last step.
+    /// Queued now.
     pub pending: u64,
+    /// Rejected, and waiting for a replay now.
+    pub dead_letters: u64,
+    /// For how long nothing has arrived after a steady input, or 0.
+    pub silent_seconds: u64,
     /// How long the oldest pending item has waited. It is 0 for less than a step.
     pub age_seconds: u64,
     /// The output of each step of the last half hour, the newest last.
@@ -112,6 +116,10 @@ pub enum FindingKind {
     Targets,
     /// A receiver is unavailable, rejects data or is rate limited.
     Delivery,
+    /// Items were lost in the last half hour.
+    Loss,
+    /// Rejected items wait for a replay.
+    DeadLetters,
     /// A pipeline sends nothing.
     DeadEnd,
     /// The nodes run different configurations.

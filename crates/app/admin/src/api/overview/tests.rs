@@ -36,8 +36,42 @@ fn target_that_fails_in_three_jobs_is_one_finding() {
 }
 
 #[test]
+fn each_reason_has_its_own_nodes_and_time() {
+    let cause = |status: u16, node: &str, since: u64| json!({ "targets": 1, "error": "", "advice": "log", "names": ["t"], "status": status, "nodes": [node], "sinceMs": since });
+    let causes = [cause(500, "a", 1), cause(503, "b", 60)];
+    let findings = findings::by_cause(&[problem(
+        "job",
+        &json!({ "down": [2, 9], "causes": causes, "nodes": ["a", "b"], "sinceMs": 1 }),
+    )]);
+
+    let facts: Vec<_> = findings.iter().map(|finding| (finding.nodes.concat(), finding.since_ms)).collect();
+    assert_eq!(facts, [("a".to_owned(), Some(1)), ("b".to_owned(), Some(60))]);
+}
+
+#[test]
+fn signal_that_stops_after_a_steady_input_changes_the_headline() {
+    let headline = |input: &[u64]| {
+        let steps = (0..).zip(input.iter().map(|came| Flow { came: *came, sent: *came, ..Flow::default() }));
+        let summary = FlowSummary::from_steps(&steps.collect()).unwrap();
+        let logs = SignalFlow {
+            signal: "logs".to_owned(),
+            silent_seconds: summary.silent_seconds,
+            ..SignalFlow::default()
+        };
+        describe_flow(
+            &[SignalFlow { output_per_second: 1.0, ..SignalFlow::default() }, logs],
+            Gaps::default(),
+        )
+    };
+
+    assert_eq!(headline(&[5, 5, 5, 0, 0]), "Logs have stopped arriving");
+    assert_eq!(headline(&[5, 0, 0, 5, 0, 0]), "Data is flowing");
+}
+
+#[test]
 fn writers_are_grouped_by_the_host_of_their_receiver() {
-    let failing = |host: &str| json!({ "what": problems::DELIVERY_FAILING, "receivers": [host], "waiting": 2, "lost": 0 });
+    let failing =
+        |host: &str| json!({ "kind": "deliveryFailing", "receivers": [host], "waiting": 2, "lost": 0 });
 
     let findings = findings::by_cause(&[
         problem("one", &failing("mimir:8080")),
@@ -51,8 +85,7 @@ fn writers_are_grouped_by_the_host_of_their_receiver() {
 
 #[test]
 fn different_errors_of_one_host_are_separate_findings() {
-    let failing =
-        |error: &str| json!({ "what": problems::DELIVERY_FAILING, "receivers": ["loki"], "error": error });
+    let failing = |error: &str| json!({ "kind": "deliveryFailing", "receivers": ["loki"], "error": error });
 
     let findings =
         findings::by_cause(&[problem("a", &failing("a web page")), problem("b", &failing("status 500"))]);
@@ -62,7 +95,7 @@ fn different_errors_of_one_host_are_separate_findings() {
 
 #[test]
 fn target_above_a_limit_is_not_titled_as_down() {
-    let cause = json!({ "targets": 1, "error": "", "names": ["app"], "advice": crate::advice::SCRAPE_LIMIT });
+    let cause = json!({ "targets": 1, "error": "", "names": ["app"], "exceedsLimit": true });
 
     let findings = findings::by_cause(&[problem("job", &json!({ "down": [1, 1], "causes": [cause] }))]);
 
@@ -71,8 +104,7 @@ fn target_above_a_limit_is_not_titled_as_down() {
 
 #[test]
 fn degraded_components_are_named_warnings() {
-    let degraded =
-        |id: &str, error: &str| problem(id, &json!({ "what": problems::DEGRADED, "error": error }));
+    let degraded = |id: &str, error: &str| problem(id, &json!({ "kind": "degraded", "error": error }));
     let problems = [degraded("m.x/a.one", "slow"), degraded("a.two", "full"), degraded("b.three", "full")];
 
     assert!(problems.iter().all(Problem::is_warning));

@@ -20,6 +20,7 @@ use net::server::{HttpServerConfig, Reply, RequestBody, ServerConfig};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use push_source::{Push, PushState};
+use self_metrics::{AccountEntry, LossCause, items};
 use stages::Warning;
 use syntax::{Block, ByteSize};
 
@@ -120,14 +121,16 @@ impl Push for Api {
             "Requests that were fully or partly rejected, by reason.",
             &["reason"],
         );
-        let unlabeled = metrics.counter(
+        let unlabeled = metrics.loss_counter(
             "collector_source_api_unlabelled_entries_total",
             "Lines dropped because they had no labels after relabeling, which Loki requires.",
+            AccountEntry::lost(items::LOG_ENTRIES, LossCause::Invalid),
         );
-        let skipped = metrics.counters(
+        let skipped = metrics.loss_counters(
             "collector_source_api_invalid_entries_total",
             "Entries that were skipped because they or their stream are invalid, by reason.",
             &["reason"],
+            AccountEntry::lost(items::LOG_ENTRIES, LossCause::Invalid),
         );
         Ok(Self {
             skipped: skipped.map_err(BuildError::new)?,

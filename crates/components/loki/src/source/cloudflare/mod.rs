@@ -19,6 +19,7 @@ use model::Labels;
 use net::{Client, ClientOptions, Http2Use, HttpClientConfig, ProxyConfig, ResponseBody};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
+use self_metrics::{AccountEntry, LossCause, items};
 use stages::Warning;
 use syntax::{Block, Secret};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -220,9 +221,10 @@ impl Remote for Cloudflare {
             "loki_source_cloudflare_target_last_requested_end_timestamp",
             "End of the last time range that was pulled, in seconds since the epoch.",
         );
-        let oversized = setup.metrics().counter(
+        let oversized = setup.metrics().loss_counter(
             "collector_source_cloudflare_oversized_lines_total",
             "Lines that were dropped because they exceed 4 MiB.",
+            AccountEntry::lost(items::LOG_ENTRIES, LossCause::Invalid),
         );
         let message = "dropped a line that exceeds 4 MiB; request fewer fields";
 

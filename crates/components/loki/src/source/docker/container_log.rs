@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ClassifiedError, ProbeEffect};
+use component::ClassifiedError;
 use docker::{Engine, LogStream, State};
 use stages::rfc3339;
 
@@ -24,8 +24,6 @@ pub struct ContainerLog {
     id: String,
     /// The container's state when the log was opened.
     last_state: State,
-    /// An engine that stops after the end of the log does not fail the probe, because no line is waiting.
-    probe: ProbeEffect,
     has_tty: bool,
     /// Whether to drop the lines of stdout and of stderr.
     is_stream_dropped: [bool; 2],
@@ -58,7 +56,6 @@ impl ContainerLog {
             limiter,
             id: id.to_owned(),
             last_state: State::default(),
-            probe: ProbeEffect::Fails,
             has_tty: false,
             is_stream_dropped,
             engine_errors: 0,
@@ -79,15 +76,10 @@ impl RemoteLog for ContainerLog {
 
     type Open = OpenLog;
 
-    fn probe_effect(&self) -> ProbeEffect {
-        self.probe
-    }
-
     async fn open(&mut self, from: &Cursor) -> Result<Option<OpenLog>, ClassifiedError> {
         self.limiter.acquire(2).await;
         let Some(container) = self.engine.container(&self.id).await? else { return Ok(None) };
         (self.last_state, self.has_tty) = (container.state, container.config.tty);
-        self.probe = ProbeEffect::Fails;
 
         let name = container.name.trim_start_matches('/');
         let tail = tail_after_damage(self.engine_errors);
@@ -169,10 +161,7 @@ impl RemoteLog for ContainerLog {
                 Ok(Some(container)) if container.state.running => return true,
                 Ok(Some(_)) => {}
                 // Opening the log reports the error in the component's health.
-                Err(_) => {
-                    self.probe = ProbeEffect::Passes;
-                    return true;
-                }
+                Err(_) => return true,
             }
         }
     }
@@ -238,7 +227,6 @@ mod tests {
 
         assert_eq!(timeout(testkit::TEST_TIMEOUT, log.wait_for_more()).await, Ok(true));
         assert!(log.open(&Cursor::default()).await.is_err());
-        assert_eq!(log.probe_effect(), ProbeEffect::Passes);
     }
 
     #[tokio::test]

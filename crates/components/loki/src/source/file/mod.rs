@@ -26,6 +26,7 @@ use tail::{
 use alloy_positions::Offset;
 pub use arguments::Arguments;
 use arguments::PositionError;
+use component::SourceReport;
 pub(super) use legacy_positions::ImportedCursors;
 use legacy_positions::ImportedPositions;
 use metrics::Metrics;
@@ -116,7 +117,7 @@ impl Component for File {
                     biased;
                     event = context.next() => match event {
                         Event::Update(arguments) => tailer.update(arguments, context.setup()),
-                        Event::Debug(reply) => reply.send(&tailer.debug_info()),
+                        Event::Debug(reply) => reply.send_sources(|| tailer.debug_info(), || tailer.sources()),
                         Event::Stop(_) => {
                             tailer.stop().await;
                             return Ok(());
@@ -330,6 +331,19 @@ impl Tailer {
                 "lines longer than 1 MiB are split; see collector_source_file_cut_lines_total"
             );
         }
+    }
+
+    fn sources(&self) -> Vec<SourceReport> {
+        let report = |file: tail::FileState<'_>| SourceReport {
+            name: file.path.to_owned(),
+            labels: Some(file.labels.clone()),
+            is_running: file.offset.is_some(),
+            is_missing: file.is_missing,
+            error: file.error.map(|problem| problem.kind.error(&problem.message)),
+            unread_bytes: file.unread_bytes,
+            last_read_ms: file.last_read_ms,
+        };
+        self.files.states().map(report).collect()
     }
 
     fn debug_info(&self) -> DebugInfo {

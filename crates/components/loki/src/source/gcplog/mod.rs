@@ -18,6 +18,7 @@ use net::server::{HttpServerConfig, Reply, RequestBody, ServerConfig};
 use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounter, IntCounterVec};
 use push_source::{Push, PushHealth, PushState};
+use self_metrics::{AccountEntry, LossCause, items};
 use syntax::{Block, ByteSize};
 use tokio::sync::{RwLock, watch};
 
@@ -155,10 +156,11 @@ impl Push for GcpLog {
             &["project", "target"],
         );
         let pushed = metrics.counter("loki_source_gcplog_push_entries_total", entries);
-        let push_errors = metrics.counters(
+        let push_errors = metrics.loss_counters(
             "loki_source_gcplog_push_parsing_errors_total",
             "Number of parsing errors while receiving gcplog messages",
             &["reason"],
+            AccountEntry::lost(items::MESSAGES, LossCause::Invalid),
         );
         Ok(Self {
             arguments: watch::Sender::new(Arc::new(arguments.clone())),

@@ -16,6 +16,7 @@ use model::logs::Logs;
 use model::{LabelsBuilder, Receipt};
 use prometheus::IntCounter;
 use push_source::DatagramSocket;
+use self_metrics::{AccountEntry, LossCause, items};
 use stages::Warning;
 use syntax::Block;
 
@@ -76,8 +77,10 @@ impl Component for Gelf {
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
-        let warning = |name, help, message| {
-            counter(name, help).map(|counter| Warning::new(counter, setup.id(), message))
+        let warning = |name, help, cause, message| {
+            let counter =
+                setup.metrics().loss_counter(name, help, AccountEntry::lost(items::MESSAGES, cause));
+            counter.map_err(BuildError::new).map(|counter| Warning::new(counter, setup.id(), message))
         };
         let gelf = Self {
             outputs: Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?,
@@ -87,6 +90,7 @@ impl Component for Gelf {
             assembler: ChunkAssembler::new(warning(
                 "collector_source_gelf_dropped_chunks_total",
                 "Chunks that were invalid, did not fit the buffer, or whose message stayed incomplete.",
+                LossCause::Invalid,
                 "dropped GELF chunks that were invalid or whose message could not be completed",
             )?),
             entries: counter(
@@ -96,11 +100,13 @@ impl Component for Gelf {
             errors: warning(
                 "loki_source_gelf_target_parsing_errors_total",
                 "Total number of parsing errors while receiving gelf messages",
+                LossCause::Invalid,
                 "dropped a GELF message that is malformed or larger than 16 MiB; the debug log has the error",
             )?,
             dropped: warning(
                 "collector_source_gelf_dropped_datagrams_total",
                 "Datagrams dropped because of downstream backpressure.",
+                LossCause::QueueFull,
                 "dropped GELF datagrams because the pipeline is full",
             )?,
         };

@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use super::remote::{Batch, Cursor, LogTarget, Remote, RemoteLog};
 use crate::LogsReceiver;
 use reader::{Matches, Reader};
+use self_metrics::{AccountEntry, LossCause, items};
 
 #[doc(hidden)]
 pub use self::{format::fuzz as fuzz_file, position::fuzz as fuzz_position};
@@ -92,11 +93,13 @@ impl Remote for Journal {
             "Total number of parsing errors while reading journal messages",
             &["error"],
         );
-        Ok(Self {
-            id: setup.id().to_owned(),
-            errors: errors.map_err(BuildError::new)?,
-            skipped_files: Arc::default(),
-        })
+        let errors = errors.map_err(BuildError::new)?;
+        let unreadable = errors.with_label_values(&["unreadable"]);
+        setup
+            .metrics()
+            .account()
+            .track(AccountEntry::lost(items::LOG_ENTRIES, LossCause::Invalid), &unreadable);
+        Ok(Self { id: setup.id().to_owned(), errors, skipped_files: Arc::default() })
     }
 
     fn can_reuse_followers(previous: &Arguments, current: &Arguments) -> bool {

@@ -4,14 +4,12 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use component::{
-    BuildError, Component, Context, Event, Fanout, HealthCause, NoExports, ProbeEffect, RelabelRules,
-    RunError, Setup,
-};
+use component::{BuildError, Component, Context, Event, Fanout, NoExports, RelabelRules, RunError, Setup};
 use kafka::{ConsumerConfig, ConsumerMetrics, Handler, Health, Records, Source};
 use model::flow::{Capacity, Downstream as _};
 use model::logs::Logs;
 use model::{LabelsBuilder, Receipt};
+use self_metrics::{AccountEntry, LossCause, items};
 use stages::Warning;
 use syntax::Block;
 
@@ -144,7 +142,9 @@ struct Forwarder {
 impl Forwarder {
     fn source(settings: Settings, setup: &Setup) -> Result<Source, String> {
         let warning = |name: &str, help: &str, message: &'static str| -> Result<Warning, String> {
-            let counter = setup.metrics().counter(name, help).map_err(|error| error.to_string())?;
+            let loss = AccountEntry::lost(items::MESSAGES, LossCause::Invalid);
+            let counter =
+                setup.metrics().loss_counter(name, help, loss).map_err(|error| error.to_string())?;
             Ok(Warning::new(counter, setup.id(), message))
         };
         let config = settings.consumer.clone();
@@ -232,10 +232,7 @@ impl<K: KafkaLogs> Component for KafkaSource<K> {
             let report = Box::new(move |health: Health| match health {
                 Health::Healthy(message) => cell.healthy(message),
                 Health::Degraded(message) => cell.degraded(message),
-                Health::Stalled(message) => {
-                    cell.unhealthy_with(HealthCause::Other, ProbeEffect::Passes, message)
-                }
-                Health::Unhealthy(message) => cell.unhealthy(message),
+                Health::Stalled(message) | Health::Unhealthy(message) => cell.unhealthy(message),
             });
             next = kafka::consume_until(vec![source], report, Self::next_source(&mut context)).await;
         }

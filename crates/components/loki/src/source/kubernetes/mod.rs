@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use component::{BuildError, ClassifiedError, Clustering, Permission, PermissionScope, Setup, Target};
 use kubernetes::{ClientArguments, Watches};
 use prometheus::IntCounter;
+use self_metrics::{AccountEntry, LossCause, items};
 use stages::Warning;
 use syntax::Block;
 
@@ -68,6 +69,10 @@ impl Counters {
             "Times that the kubelet did not serve a run of a container, or a part of one.",
         )?;
 
+        setup
+            .metrics()
+            .account()
+            .track(AccountEntry::lost(items::CONTAINER_LOGS, LossCause::Unread), &skipped_runs);
         let skipped =
             "the log of a container's run is unavailable; any lines that were not read yet are lost";
         Ok(Self {

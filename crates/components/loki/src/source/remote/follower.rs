@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{ClassifiedError, ProbeEffect};
+use component::ClassifiedError;
 use model::Labels;
 use model::flow::{Capacity, Downstream as _};
 use pacing::{Backoff, Jitter};
@@ -38,8 +38,6 @@ pub(super) struct Follower<L> {
     pub shared: Arc<FollowerContext>,
     pub ledger: Arc<Ledger<Cursor>>,
     pub error: Arc<Mutex<ClassifiedError>>,
-    /// Whether that error makes `/-/healthy` fail.
-    pub probe: Arc<Mutex<ProbeEffect>>,
     /// Whether the log is no longer wanted.
     pub is_removed: watch::Receiver<bool>,
     /// See [`RemoteLog::revision`].
@@ -124,7 +122,6 @@ impl<L: RemoteLog> Follower<L> {
                     }
                 }
                 ReadEnd::Retry(error) => {
-                    *self.probe.lock() = self.log.probe_effect();
                     *self.error.lock() = error;
                     if *self.is_removed.borrow() {
                         attempts_left -= 1;
@@ -383,7 +380,6 @@ mod tests {
                 }),
                 ledger: ledger.clone(),
                 error: Arc::default(),
-                probe: Arc::default(),
                 is_removed,
                 permit: None,
                 revision: watch::channel(String::new()).1,

@@ -21,9 +21,7 @@ use std::future::{Future, pending, ready};
 use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
-use component::{
-    BuildError, ClassifiedError, Clustering, Fanout, Footprint, Permission, ProbeEffect, Setup, Stability,
-};
+use component::{BuildError, ClassifiedError, Clustering, Fanout, Footprint, Permission, Setup, Stability};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Logs};
 use model::{Labels, Receipt};
@@ -125,11 +123,6 @@ pub trait RemoteLog: Clone + Send + Sync + Sized + 'static {
 
     /// An open stream of the log.
     type Open: Send;
-
-    /// Returns whether the latest error makes `/-/healthy` fail.
-    fn probe_effect(&self) -> ProbeEffect {
-        ProbeEffect::Fails
-    }
 
     /// Opens the log at the cursor, or at the start of its second. Returns `None` if the log is gone for
     /// good. An empty error means that the log has not started yet.

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use cluster::{ClaimEvent, StartEvent, StopEvent};
+use component::SourceReport;
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, Footprint, HealthCause,
-    NoExports, Permission, ProbeEffect, RunError, Setup, Stability,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Fanout, Footprint, NoExports,
+    Permission, RunError, Setup, Stability,
 };
 use model::Labels;
 use model::flow::Downstream as _;
@@ -68,7 +69,6 @@ struct FollowedLog {
     /// See [`super::RemoteLog::revision`].
     revision: watch::Sender<String>,
     error: Arc<Mutex<ClassifiedError>>,
-    probe: Arc<Mutex<ProbeEffect>>,
     remove: watch::Sender<bool>,
 }
 
@@ -176,7 +176,7 @@ impl<R: Remote> Component for RemoteSource<R> {
                 biased;
                 event = context.next() => match event {
                     Event::Update(arguments) => self.update(arguments, context.setup()),
-                    Event::Debug(reply) => reply.send(&self.debug_info()),
+                    Event::Debug(reply) => reply.send_sources(|| self.debug_info(), || self.sources()),
                     Event::Stop(_) => break,
                 },
                 event = self.ownership.next_event() => match event {
@@ -364,7 +364,6 @@ impl<R: Remote> RemoteSource<R> {
         let ledger = ledger.unwrap_or_else(|| Arc::new(Ledger::new(cursor)));
 
         let error = Arc::default();
-        let probe = Arc::default();
         let remove = watch::Sender::new(false);
         let follower = Follower {
             log,
@@ -372,7 +371,6 @@ impl<R: Remote> RemoteSource<R> {
             shared: self.shared.clone(),
             ledger: ledger.clone(),
             error: Arc::clone(&error),
-            probe: Arc::clone(&probe),
             is_removed: remove.subscribe(),
             revision: revision.subscribe(),
             permit: self.ownership.permit(&key),
@@ -381,8 +379,7 @@ impl<R: Remote> RemoteSource<R> {
         };
         let task = Some(component::spawn(follower.run()));
         let cluster_key = self.ownership.cluster_key(&key);
-        self.running
-            .insert(key, FollowedLog { task, ledger, streams, cluster_key, revision, error, probe, remove });
+        self.running.insert(key, FollowedLog { task, ledger, streams, cluster_key, revision, error, remove });
     }
 
     /// Writes the acknowledged positions to disk.
@@ -411,18 +408,15 @@ impl<R: Remote> RemoteSource<R> {
         let saved = self.save_positions();
 
         let mut errors = self.target_errors.clone();
-        let mut probe = if errors.is_empty() { ProbeEffect::Passes } else { ProbeEffect::Fails };
         for (key, running) in &self.running {
             let error = running.error.lock();
             if !error.message.is_empty() {
                 errors.push(error.kind.error(format!("{key}: {error}")));
-                probe = probe.max(*running.probe.lock());
             }
         }
         errors.sort();
 
         if let Err(error) = saved {
-            probe = ProbeEffect::Fails;
             errors.push(net::classify(&error).error(format!(
                 "failed to save positions in {}: {error}; lines will be sent again after a restart; make \
                  sure the collector's user owns the directory",
@@ -442,8 +436,20 @@ impl<R: Remote> RemoteSource<R> {
         } else {
             let logs = self.running.len() + self.target_errors.len();
             let error = summary.context(format_args!("failed to read {} of {logs} logs", errors.len()));
-            setup.health().unhealthy_with(HealthCause::Other, probe, error);
+            setup.health().unhealthy(error);
         }
+    }
+
+    fn sources(&self) -> Vec<SourceReport> {
+        let report = |(key, running): (&String, &FollowedLog)| SourceReport {
+            name: key.clone(),
+            labels: running.streams.first().cloned(),
+            is_running: !running.is_finished(),
+            error: Some(running.error.lock().clone()).filter(|error| !error.message.is_empty()),
+            last_read_ms: running.ledger.end().newest_second().unwrap_or_default().saturating_mul(1000),
+            ..SourceReport::default()
+        };
+        self.running.iter().map(report).collect()
     }
 
     fn debug_info(&self) -> DebugInfo {

@@ -75,7 +75,6 @@ fn follower<L>(log: L, lines: &CollectedLines, is_removed: &watch::Sender<bool>)
         shared: Arc::new(FollowerContext { outputs: next, lines: IntCounter::new("a", "a").unwrap() }),
         ledger: Arc::new(Ledger::new(Cursor::default())),
         error: Arc::default(),
-        probe: Arc::default(),
         is_removed: is_removed.subscribe(),
         permit: None,
         revision: watch::channel(String::new()).1,

@@ -18,6 +18,7 @@ pub use arguments::Arguments;
 use arguments::Protocol;
 use listener::RunningListener;
 use processor::{HOSTNAME_POLICY, MessageProcessor};
+use self_metrics::{AccountEntry, LossCause, items};
 
 /// How often health is updated.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
@@ -75,6 +76,10 @@ impl Component for Syslog {
             "collector_source_syslog_dropped_datagrams_total",
             "Datagrams dropped because of downstream backpressure.",
         )?;
+        setup
+            .metrics()
+            .account()
+            .track(AccountEntry::lost(items::LOG_ENTRIES, LossCause::QueueFull), &dropped);
         let processor = Arc::new(MessageProcessor {
             outputs: ArcSwap::from_pointee(outputs),
             rules: ArcSwap::from_pointee(arguments.relabel_rules.clone()),

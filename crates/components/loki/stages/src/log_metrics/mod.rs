@@ -194,7 +194,7 @@ impl MetricsBlock {
         Ok(MetricsStage {
             metrics: self.metric.iter().map(metric).collect::<Result<_, BuildError>>()?,
             limit: context.state_limit("series")?,
-            too_many_series: context.limit_warning("metrics_series", message)?,
+            too_many_series: context.series_limit_warning("metrics_series", message)?,
         })
     }
 }

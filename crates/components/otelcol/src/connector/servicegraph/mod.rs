@@ -29,6 +29,7 @@ use crate::{Consumer, Exports, flush};
 use arguments::find_attribute;
 pub use arguments::{Arguments, Store};
 use edge::{Connection, Edge, EdgeKey, Side};
+use self_metrics::items;
 use series::SeriesTable;
 
 /// Incomplete edges may use the memory limit divided by this.
@@ -85,6 +86,11 @@ impl Transform for ServiceGraph {
             arguments.database_name_attributes = vec![arguments.database_name_attribute.clone()];
         }
 
+        let dropped = counter("dropped_spans", "Number of spans dropped when trying to add edges")?;
+        setup
+            .metrics()
+            .account()
+            .track(self_metrics::AccountEntry::lost(items::SPANS, self_metrics::LossCause::Limit), &dropped);
         Ok(Self {
             bounds: arguments.latency_histogram_buckets.iter().map(Duration::as_secs_f64).collect(),
             pending: Arc::default(),
@@ -92,10 +98,10 @@ impl Transform for ServiceGraph {
             is_superseded: AtomicBool::new(false),
             clock: FlushClock::new(),
             ownership: Ownership::default(),
-            limit: StateLimit::new(setup, "series", 4)?,
+            limit: StateLimit::new(setup, "series", 4)?.losing(items::DATA_POINTS),
             edges_limit: StateLimit::new(setup, "edges", EDGES_DIVISOR)?,
             tenant_keys: Arc::default(),
-            dropped: counter("dropped_spans", "Number of spans dropped when trying to add edges")?,
+            dropped,
             total: counter("total_edges", "Total number of unique edges")?,
             expired: counter(
                 "expired_edges",

@@ -1,8 +1,12 @@
 //! The metrics of the exporter.
 
+use component::Metrics as MetricSet;
 use component::{BuildError, Setup};
+use model::flow::Signal;
 use otlp::Kind;
 use prometheus::{IntCounter, IntGauge};
+use self_metrics::Fate;
+use self_metrics::{AccountEntry, LossCause, items};
 
 use crate::own_metrics::Identified;
 
@@ -16,6 +20,14 @@ impl ItemCounters {
             metrics.counter(&format!("otelcol_exporter_{outcome}_{}_total", kind.items()), &help)
         });
         counters.collect::<Result<Vec<_>, _>>().map(Self).map_err(BuildError::new)
+    }
+
+    /// Adds the counts to the account of the component.
+    fn counting_as(self, fate: Fate, metrics: &MetricSet) -> Self {
+        for (counter, items) in self.0.iter().zip(otlp::Otlp::ITEMS_BY_KIND) {
+            metrics.account().track(AccountEntry::new(items, fate), counter);
+        }
+        self
     }
 
     pub fn add(&self, kind: Kind, items: usize) {
@@ -35,9 +47,10 @@ pub(super) struct Metrics {
 impl Metrics {
     /// Registers the metrics.
     pub fn new(metrics: &Identified, setup: &Setup) -> Result<Self, BuildError> {
-        let ungrouped = setup.metrics().counter(
+        let ungrouped = setup.metrics().loss_counter(
             "collector_exporter_file_ungrouped_resources_total",
             "Number of resources that were dropped because they lack the attribute of group_by.",
+            AccountEntry::lost(items::MESSAGES, LossCause::Invalid),
         );
         let backlog_bytes = setup.metrics().gauge(
             "collector_exporter_file_backlog_bytes",
@@ -45,17 +58,20 @@ impl Metrics {
         );
 
         Ok(Self {
-            sent: ItemCounters::new(metrics, "sent", "successfully sent to destination.")?,
+            sent: ItemCounters::new(metrics, "sent", "successfully sent to destination.")?
+                .counting_as(Fate::Delivered, setup.metrics()),
             failed: ItemCounters::new(
                 metrics,
                 "send_failed",
                 "that could not be delivered to the destination.",
-            )?,
+            )?
+            .counting_as(Fate::Lost(LossCause::Stopped), setup.metrics()),
             dropped: ItemCounters::new(
                 metrics,
                 "enqueue_failed",
                 "that could not be added to the sending queue.",
-            )?,
+            )?
+            .counting_as(Fate::Lost(LossCause::QueueFull), setup.metrics()),
             ungrouped: ungrouped.map_err(BuildError::new)?,
             backlog_bytes: backlog_bytes.map_err(BuildError::new)?,
         })

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Footprint, HealthCause, Locality,
-    RunError, Setup, Stop,
+    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Footprint, Locality, RunError, Setup,
+    Stop,
 };
 use otlp::Telemetry;
 use pacing::{Backoff, Jitter};
@@ -270,7 +270,7 @@ impl File {
         self.failures.update(setup.id(), problem.map_or("", |problem| &problem.message));
         match (&self.update_error, report.error, report.warning) {
             (Some(error), ..) => setup.health().unhealthy(error.clone()),
-            (None, Some(error), _) => setup.health().unhealthy_with(HealthCause::Other, report.probe, error),
+            (None, Some(error), _) => setup.health().unhealthy(error),
             (None, None, Some(warning)) => setup.health().degraded(warning),
             (None, None, None) => setup.health().healthy("writing"),
         }

@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use component::{ClassifiedError, ProbeEffect};
+use component::ClassifiedError;
 use model::flow::Signal as _;
 use otlp::{Kind, Otlp, Telemetry};
 
@@ -23,8 +23,6 @@ pub(super) struct Destination {
 pub(super) struct WriteReport {
     /// Why data remains unwritten, or could not be written if there were any.
     pub error: Option<ClassifiedError>,
-    /// Whether `/-/healthy` fails because of that error.
-    pub probe: ProbeEffect,
     /// A problem that needs no retry.
     pub warning: Option<ClassifiedError>,
     /// Whether the next pass can continue with the backlog at once.
@@ -58,9 +56,8 @@ impl Destination {
 
         let Pass { unwritten, mut report, .. } = pass;
         if report.error.is_none() && unwritten.is_empty() {
-            // No write has failed, so an error can only concern future data.
+            // Report a directory that would fail future writes.
             report.error = self.writer.check_directory().err();
-            report.probe = ProbeEffect::Passes;
         }
 
         let remaining = self.store(unwritten, &mut report);

@@ -381,8 +381,9 @@ impl LoadBalancing {
         match (self.resolver.last_error(), health) {
             (Some(error), None) => setup.health().unhealthy(error),
             (_, None) => {}
+            (_, Some(health)) if health.fails_probe() => setup.health().broken(health.error()),
             (_, Some(health)) if health.state == component::HealthState::Unhealthy => {
-                setup.health().unhealthy_with(component::HealthCause::Other, health.probe, health.error());
+                setup.health().unhealthy_because(health.cause.clone(), health.error());
             }
             (Some(error), Some(_)) => {
                 setup.health().degraded(error.context("keeping the last resolved backends"))

@@ -238,6 +238,14 @@ impl Writer for Syslog {
         (&server.target.http, None)
     }
 
+    fn items(_: &Server) -> &'static str {
+        self_metrics::items::LOG_RECORDS
+    }
+
+    fn display_url(Server { arguments, .. }: &Server) -> String {
+        format!("{}://{}", arguments.network.as_str(), arguments.address())
+    }
+
     fn start(
         &self,
         name: &str,
@@ -247,7 +255,7 @@ impl Writer for Syslog {
     ) -> Result<StartedEndpoint<Self>, BuildError> {
         let Server { arguments, target } = server;
         let dialer = Dialer::with_tls_of(&target.http).map_err(BuildError::new)?;
-        let url = format!("{}://{}", arguments.network.as_str(), arguments.address());
+        let url = Self::display_url(server);
         let sets = setup.metrics().with_labels([("data_type", Kind::Logs.name()), ("url", url.as_str())]);
         // Like gRPC, syslog has no `url_path` label.
         let sets = MetricSets::new(sets, &qualified_id(Self::NAME, setup), target.url.parsed(), None);

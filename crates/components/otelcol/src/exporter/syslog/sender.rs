@@ -8,7 +8,6 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use component::ProbeEffect;
 use delivery::{BuiltRequest, ClassifiedError, Endpoint, Outcome, Protocol, Response};
 use net::{BoxedStream, Dialer};
 use otlp::{Kind, LogRecord};
@@ -144,7 +143,7 @@ impl Sender {
         let address = self.arguments.address();
         let message =
             format!("{address} has stopped reading; check whether the server is frozen or overloaded");
-        Some(EndpointError::failing(message.into(), ProbeEffect::Fails))
+        Some(EndpointError::failing(message.into()))
     }
 
     fn format(&self, record: &LogRecord<'_>) -> String {

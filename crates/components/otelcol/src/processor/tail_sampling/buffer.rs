@@ -25,6 +25,8 @@ pub(super) struct State {
     pub bytes: usize,
     pub kept: TraceIdCache,
     pub dropped: TraceIdCache,
+    /// Those of `dropped` that were decided early.
+    pub dropped_early: TraceIdCache,
 }
 
 impl State {
@@ -64,6 +66,8 @@ pub(super) struct BufferedTrace {
     pub moves: u8,
     /// Whether another node owns the trace, but it has moved too often.
     pub is_stranded: bool,
+    /// Whether it is decided before `decision_wait` has passed, for lack of capacity.
+    pub is_early: bool,
     charge: StateCharge,
 }
 
@@ -76,7 +80,15 @@ struct BufferedSpans {
 
 impl BufferedTrace {
     pub fn new(arrived_at: Instant, charge: StateCharge) -> Self {
-        Self { requests: Vec::new(), bytes: 0, arrived_at, moves: 0, is_stranded: false, charge }
+        Self {
+            requests: Vec::new(),
+            bytes: 0,
+            arrived_at,
+            moves: 0,
+            is_stranded: false,
+            is_early: false,
+            charge,
+        }
     }
 
     /// Adds spans and returns their encoded size.
@@ -121,6 +133,10 @@ pub(super) struct TraceIdCache {
 impl TraceIdCache {
     pub fn len(&self) -> usize {
         self.order.len()
+    }
+
+    pub fn contains(&self, id: &[u8]) -> bool {
+        self.ids.contains(id)
     }
 
     /// Removes all IDs that `selects` accepts. Returns those among the `newest`, oldest first.

@@ -30,6 +30,7 @@ use crate::{Consumer, Exports, flush};
 pub use arguments::Arguments;
 use buffer::{BufferedTrace, State, TraceId};
 use policy::{CompiledPolicy, Decision, Trace};
+use self_metrics::LossCause;
 
 /// The estimated memory of a cached decision.
 const DECISION_BYTES: usize = 96;
@@ -87,6 +88,8 @@ enum DropReason<'a> {
     /// None of these policies matched.
     NoMatch(&'a [(String, CompiledPolicy)]),
     EarlierDecision,
+    /// No policy matched the part of the trace that had arrived when the buffer was full.
+    FullBuffer,
     TooLarge,
     Shutdown,
 }
@@ -100,6 +103,9 @@ impl fmt::Display for DropReason<'_> {
                 write!(f, "the policies, none of which sampled the trace: {}", names.join(", "))
             }
             Self::EarlierDecision => f.write_str("the earlier decision to drop its trace"),
+            Self::FullBuffer => {
+                f.write_str("an early decision, because num_traces or the memory limit was reached")
+            }
             Self::TooLarge => f.write_str("maximum_trace_size_bytes"),
             Self::Shutdown => f.write_str("drop_pending_traces_on_shutdown"),
         }
@@ -170,6 +176,9 @@ impl Transform for TailSampling {
     }
 
     fn inherit(&mut self, previous: &Self) {
+        if self.arguments.policy != previous.arguments.policy {
+            self.metrics.policies.reset();
+        }
         self.state = previous.state.clone();
         self.tenant_keys = previous.tenant_keys.clone();
         previous.is_superseded.store(true, Relaxed);
@@ -264,7 +273,9 @@ impl TailSampling {
                             (fragment.encode)(&mut late);
                             late_spans += fragment.spans;
                         }
-                        Some(false) => self.drop_late(tenant, &fragment),
+                        Some(false) => {
+                            self.drop_late(tenant, &fragment, state.dropped_early.contains(fragment.trace_id))
+                        }
                     }
 
                     // The input can exceed the limit many times over between two ticks.
@@ -280,15 +291,18 @@ impl TailSampling {
     }
 
     /// Records the spans of a trace that was already dropped.
-    fn drop_late(&self, tenant: &Tenant, fragment: &Fragment<'_>) {
-        self.dropped.count(Kind::Traces, fragment.spans);
+    fn drop_late(&self, tenant: &Tenant, fragment: &Fragment<'_>, was_early: bool) {
+        if !was_early && !self.dropped.is_observed() {
+            return self.dropped.count(Kind::Traces, fragment.spans);
+        }
 
-        if self.dropped.is_observed() {
-            let mut request = Vec::new();
-            (fragment.encode)(&mut request);
-
-            let spans = Telemetry::from_part(Kind::Traces, tenant.part(request, fragment.spans));
-            self.dropped.publish(&spans, DropReason::EarlierDecision);
+        let mut request = Vec::new();
+        (fragment.encode)(&mut request);
+        let spans = Telemetry::from_part(Kind::Traces, tenant.part(request, fragment.spans));
+        if was_early {
+            self.dropped.record_loss(&spans, LossCause::DecidedEarly, DropReason::FullBuffer);
+        } else {
+            self.dropped.record(&spans, DropReason::EarlierDecision);
         }
     }
 
@@ -331,6 +345,7 @@ impl TailSampling {
         let mut kept = Telemetry::empty(Kind::Traces);
 
         for (id, buffered_trace) in self.take_due(flush) {
+            let is_early = buffered_trace.is_early;
             let trace = buffered_trace.into_telemetry();
             // Spans that arrived while their trace was being decided follow that earlier decision.
             let previous = self.state.lock().decision(&id);
@@ -341,15 +356,25 @@ impl TailSampling {
                 None => self.evaluate(&trace),
             };
 
+            let is_lost = is_early && matches!(outcome, Err(DropReason::NoMatch(_)));
+            if is_lost {
+                self.state.lock().dropped_early.add(id.clone(), self.non_sampled_cache_size());
+            }
+
             self.record_decision(&mut self.state.lock(), id, outcome.is_ok());
             match outcome {
                 Ok(()) => kept.append(trace),
+                Err(_) if is_lost => {
+                    self.dropped.record_loss(&trace, LossCause::DecidedEarly, DropReason::FullBuffer)
+                }
                 Err(reason) => self.dropped.record(&trace, reason),
             }
         }
 
         let state = self.state.lock();
-        self.decisions_charge.lock().resize((state.kept.len() + state.dropped.len()) * DECISION_BYTES);
+        self.decisions_charge
+            .lock()
+            .resize((state.kept.len() + state.dropped.len() + state.dropped_early.len()) * DECISION_BYTES);
         drop(state);
 
         if !kept.is_empty() {
@@ -399,7 +424,8 @@ impl TailSampling {
                 break;
             }
 
-            if let Some((id, trace)) = state.pop_oldest() {
+            if let Some((id, mut trace)) = state.pop_oldest() {
+                trace.is_early = !is_due && is_over_limit;
                 self.metrics.early.inc_by(u64::from(!is_due || trace.is_stranded));
                 due.push((id, trace));
             }

@@ -150,7 +150,9 @@ impl Component for FileLog {
                             }
                             break;
                         }
-                        Event::Debug(reply) => reply.send(&status::DebugInfo::new(&receiver.files)),
+                        Event::Debug(reply) => {
+                            reply.send_sources(|| status::DebugInfo::new(&receiver.files), || status::sources(&receiver.files));
+                        }
                         Event::Stop(_) => {
                             receiver.stop().await;
                             return Ok(());

@@ -1,5 +1,6 @@
 //! The status of the files, as debug information.
 
+use component::SourceReport;
 use syntax::Block;
 use tail::{FileState, ReadProblem, TailedFiles};
 
@@ -24,6 +25,20 @@ struct TargetInfo {
     unread_bytes: Option<u64>,
     last_read_ms: i64,
     error: String,
+}
+
+/// Returns the state of each file.
+pub(super) fn sources(files: &TailedFiles) -> Vec<SourceReport> {
+    let report = |file: FileState<'_>| SourceReport {
+        name: file.path.to_owned(),
+        labels: None,
+        is_running: file.offset.is_some(),
+        is_missing: file.is_missing,
+        error: file.error.map(|problem| problem.kind.error(describe(problem))),
+        unread_bytes: file.unread_bytes,
+        last_read_ms: file.last_read_ms,
+    };
+    files.states().map(report).collect()
 }
 
 impl DebugInfo {

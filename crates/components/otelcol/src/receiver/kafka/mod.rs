@@ -6,15 +6,14 @@ mod decode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use component::{
-    BuildError, Component, Context, Event, Fanout, HealthCause, NoExports, ProbeEffect, RunError, Setup,
-};
+use component::{BuildError, Component, Context, Event, Fanout, NoExports, RunError, Setup};
 use kafka::{ConsumerMetrics, Handler, Health, Record, Records, Source};
 use model::Receipt;
 use model::flow::{Capacity, Consume as _, Downstream as _};
 use otlp::{Kind, Level, NameValuePairs, Origin, Otlp, Telemetry, Value};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
+use self_metrics::{AccountEntry, LossCause};
 
 pub use self::arguments::Arguments;
 use self::decode::Decoder;
@@ -53,10 +52,7 @@ impl Component for Kafka {
             let report = Box::new(move |health: Health| match health {
                 Health::Healthy(message) => cell.healthy(message),
                 Health::Degraded(message) => cell.degraded(message),
-                Health::Stalled(message) => {
-                    cell.unhealthy_with(HealthCause::Other, ProbeEffect::Passes, message)
-                }
-                Health::Unhealthy(message) => cell.unhealthy(message),
+                Health::Stalled(message) | Health::Unhealthy(message) => cell.unhealthy(message),
             });
             next = kafka::consume_until(sources, report, next_sources(&mut context)).await;
         }
@@ -122,7 +118,7 @@ impl Metrics {
         for outcome in [Outcome::Rejected, Outcome::Failed] {
             item_counters::register(&metrics, kind, outcome)?.with_label_values(&["kafka"]).reset();
         }
-        Ok(Self {
+        let registered = Self {
             accepted: accepted.with_label_values(&["kafka"]),
             records: metrics.counters(
                 "otelcol_kafka_receiver_records_total",
@@ -135,7 +131,10 @@ impl Metrics {
                 &["topic", "partition"],
             )?,
             invalid_items: InvalidCounter::new(setup)?,
-        })
+        };
+        let loss = AccountEntry::lost(self_metrics::items::MESSAGES, LossCause::Invalid);
+        setup.metrics().account().track(loss, &registered.malformed);
+        Ok(registered)
     }
 }
 

@@ -49,6 +49,9 @@ impl<R: Protocol> Shard<R> {
 
             context.protocol.count_retry(&request.built.request);
             context.queue.with_queue(|queue| queue.mark_failing());
+            if context.role == QueueRole::Tenant {
+                context.queue.record_tenant_failure(request.first(), response.error());
+            }
             if self.partition_tenant(&request, &response).await {
                 return;
             }
@@ -151,6 +154,7 @@ impl<R: Protocol> Shard<R> {
 
         queue.clear_retrying();
         partition.report_retry(self.retry_state.failures, &response.describe(request.first()));
+        partition.record_tenant_failure(request.first(), response.error());
         self.move_to_partitions().await
     }
 

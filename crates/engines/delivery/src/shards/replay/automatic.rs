@@ -157,6 +157,7 @@ impl<'a, R: Protocol> Round<'a, R> {
         {
             let built = build(self.context, window, &mut self.state);
             if built.is_empty {
+                self.context.count_rows(&built, &[]);
                 window.advance(built.rows);
                 continue;
             }
@@ -187,11 +188,13 @@ impl<'a, R: Protocol> Round<'a, R> {
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(RejectedRows::Exactly(0)) => {
                 policy.budget.lock().record_accepted(now);
+                self.context.count_rows(built, &[]);
                 window.advance(built.rows);
                 self.delivered += built.kept_rows;
                 return SHORT_DELAY;
             }
             Outcome::Interrupted(rows) => {
+                self.context.count_first_rows(rows);
                 window.advance(rows);
                 self.delivered += rows;
             }

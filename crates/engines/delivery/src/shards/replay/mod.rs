@@ -123,6 +123,7 @@ impl<R: Protocol> Replay<'_, R> {
             let built = build(self.context, window, &mut self.state);
 
             if built.is_empty {
+                self.context.count_rows(&built, &[]);
                 self.update_report(|report| report.filtered += built.rows as u64);
                 window.advance(built.rows);
             } else {
@@ -141,6 +142,7 @@ impl<R: Protocol> Replay<'_, R> {
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(RejectedRows::Exactly(0)) => {
                 policy.budget.lock().record_accepted(now);
+                self.context.count_rows(built, &[]);
                 window.advance(built.rows);
                 self.update_report(|report| {
                     report.delivered += built.kept_rows as u64;
@@ -148,6 +150,7 @@ impl<R: Protocol> Replay<'_, R> {
                 });
             }
             Outcome::Interrupted(rows) => {
+                self.context.count_first_rows(rows);
                 window.advance(rows);
                 self.update_report(|report| report.delivered += rows as u64);
             }

@@ -14,6 +14,7 @@ use prometheus::{
 use crate::series::{DroppedCounts, SampleCounts};
 use jobs::JobFamilies;
 pub use jobs::{JobMetrics, omitted_targets};
+use self_metrics::{Account, AccountEntry, LossCause, items};
 pub use summary::Summaries;
 
 /// The buckets of Prometheus' classic `*_length_histogram_seconds` metrics.
@@ -56,6 +57,20 @@ pub struct Metrics {
 }
 
 impl Metrics {
+    /// Adds what successful scrapes drop to `account`. Full queues count their own losses.
+    pub fn track_losses(&self, account: &Account) {
+        for (counter, items, cause) in [
+            (&self.duplicates, items::SAMPLES, LossCause::Timestamp),
+            (&self.out_of_order, items::SAMPLES, LossCause::Timestamp),
+            (&self.out_of_bounds, items::SAMPLES, LossCause::Timestamp),
+            (&self.invalid, items::SAMPLES, LossCause::Invalid),
+            (&self.not_converted, items::SAMPLES, LossCause::Invalid),
+            (&self.limited, items::SAMPLES, LossCause::Limit),
+            (&self.exemplars_rejected, items::EXEMPLARS, LossCause::Invalid),
+        ] {
+            account.track(AccountEntry::lost(items, cause), counter);
+        }
+    }
     /// Registers the metrics.
     ///
     /// # Errors

@@ -12,6 +12,7 @@ use model::labels::METRIC_NAME;
 use model::relabel::NameScheme;
 use prometheus_components::relabel;
 use runtime::ComponentInfo;
+use self_metrics::Fate;
 use serde::{Deserialize, Serialize};
 
 use super::observation::WINDOW;
@@ -115,9 +116,16 @@ fn accepts_pushes(name: &str) -> bool {
 }
 
 fn has_dropped(api: &Api, topology: &Topology, component: &ComponentInfo) -> bool {
-    let Some(tap) = api.controller.tap(&component.id) else { return false };
+    let Some(account) = api.controller.account(&component.id) else { return false };
     let Some(rules) = relabel_rules(api, &component.id) else {
-        return tap.dropped().iter().any(|(kind, _)| *kind == DATA_POINTS);
+        let is_removed = |entry: &self_metrics::AccountEntry| {
+            let is_own =
+                entry.destination.is_empty() && !matches!(entry.fate, Fate::Forwarded | Fate::Delivered);
+            is_own
+                && (entry.items == DATA_POINTS
+                    || (entry.items == SAMPLES && component.name == "prometheus.limit"))
+        };
+        return account.sum(is_removed) > 0;
     };
 
     // `prometheus.relabel` does not count its drops, so its output is compared with its input.

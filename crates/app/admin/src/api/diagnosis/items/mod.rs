@@ -122,6 +122,12 @@ pub(super) async fn diagnose(api: &Api, target: &str, signal: ItemSignal) -> Res
         followed.is_some() || nodes.values().flat_map(|node| &node.causes).any(is_unmatched_pattern);
     let exists = is_path(target) || subject.exists();
 
+    // A node that has not reported may have any component.
+    let unobserved = warnings.first().filter(|_| nodes.is_empty()).map(survey::silent_node);
+    if let Some(step) = unobserved {
+        return Ok(Finding { diagnosis: Diagnosis::ending_at(Vec::new(), step), warnings, is_found });
+    }
+
     let mut diagnosis = followed.unwrap_or_else(|| absence(&nodes, signal, &subject.title, exists));
     if diagnosis.result.outcome == Outcome::Sent {
         pod_without_file(&nodes).into_iter().for_each(|gap| gaps.add(gap));

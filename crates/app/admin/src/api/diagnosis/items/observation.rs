@@ -1,31 +1,33 @@
 //! Observes the items of a subject in this node's components. The result has no content of any item, so it
 //! does not require live debugging to be enabled.
 
+use std::collections::BTreeSet;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
-use component::{HealthCause, HealthState, ItemSelector, OutcomeFilter, TapEvent};
+use component::EndpointReport;
+use component::{HealthState, ItemSelector, OutcomeFilter, TapEvent};
 use runtime::ComponentInfo;
+use self_metrics::{Fate, LossCause};
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::selection::Selection;
 use super::sources::{self, Source};
 use super::{ItemSignal, Request, patterns};
-use crate::api::delivery::{self, EndpointStatus};
+use crate::Api;
 use crate::api::diagnosis::gap::Gaps;
 use crate::api::diagnosis::pipeline::endpoint;
 use crate::api::diagnosis::report::{Outcome, Stage, Step};
 use crate::api::{log_sources, watch};
 use crate::topology::{self, ItemKind, Topology};
 use crate::ui::number;
-use crate::{Api, advice};
 
 /// The length of an observation. OpenTelemetry SDKs export every 5 s, and a peer request may take 10 s.
 pub(super) const WINDOW: Duration = Duration::from_secs(6);
-/// A queue has a backlog if it is behind by this much.
-const MAX_LAG_SECONDS: u64 = 60;
+/// The label by which a log line names its tenant.
+const TENANT_LABEL: &str = "__tenant_id__";
 
 /// The components that drop lines without counting them in their tap.
 const LOKI_FILTERS: [&str; 3] = ["loki.process", "loki.relabel", "loki.secretfilter"];
@@ -63,6 +65,14 @@ pub(super) struct Hop {
     pub has_passed: bool,
     /// What has dropped an item of the subject. It completes the phrase "dropped by".
     pub dropped_by: Option<String>,
+    /// The cause, if that is no rule of the user.
+    pub loss: Option<LossCause>,
+    /// The block that has dropped it.
+    #[serde(skip)]
+    pub dropped_at: Vec<(&'static str, usize)>,
+    /// The tenants that the items name.
+    #[serde(skip)]
+    pub tenants: BTreeSet<String>,
 }
 
 impl Hop {
@@ -73,7 +83,10 @@ impl Hop {
     fn record(&mut self, event: TapEvent) {
         if !event.is_dropped() {
             self.has_passed = true;
-        } else if self.dropped_by.is_none() {
+            self.tenants
+                .extend(event.input.and_then(|item| item.labels.get(TENANT_LABEL).map(str::to_owned)));
+        } else if self.dropped_by.is_none() || (self.loss.is_none() && event.loss.is_some()) {
+            (self.loss, self.dropped_at) = (event.loss, event.dropped_at);
             self.dropped_by = Some(event.dropped_by.unwrap_or_else(|| "its rules".to_owned()));
         }
     }
@@ -104,7 +117,10 @@ impl Observation {
         for (id, before) in earlier.hops {
             if let Some(hop) = self.hops.get_mut(&id) {
                 hop.has_passed |= before.has_passed;
-                hop.dropped_by = before.dropped_by.or(hop.dropped_by.take());
+                if before.dropped_by.is_some() && (hop.loss.is_none() || before.loss.is_some()) {
+                    (hop.dropped_by, hop.loss, hop.location) =
+                        (before.dropped_by, before.loss, before.location);
+                }
             }
         }
     }
@@ -133,7 +149,7 @@ pub(super) async fn local(api: Api, request: Request) -> Result<Observation, Str
         return Err("live debugging has too many viewers".to_owned());
     };
     let selector = ItemSelector { kinds: signal.kinds(), labels: selection.clone() };
-    let before = delivery::local_endpoints(&api.controller, &api.flows);
+    let before = api.controller.endpoints();
     let subscriptions = subscribe(&api, &observation.hops, &selector);
     tokio::time::sleep(WINDOW).await;
 
@@ -150,7 +166,7 @@ pub(super) async fn local(api: Api, request: Request) -> Result<Observation, Str
 
     // Health may have changed during the observation.
     let components = api.controller.components();
-    let after = delivery::local_endpoints(&api.controller, &api.flows);
+    let after = api.controller.endpoints();
     let state = NodeState { api: &api, topology: &topology, signal, before, after };
     state.complete(&components, &mut observation);
 
@@ -227,9 +243,9 @@ struct NodeState<'a> {
     topology: &'a Topology,
     signal: ItemSignal,
     /// The endpoints at the start of the observation.
-    before: Vec<EndpointStatus>,
+    before: Vec<(String, EndpointReport)>,
     /// The endpoints at its end.
-    after: Vec<EndpointStatus>,
+    after: Vec<(String, EndpointReport)>,
 }
 
 impl NodeState<'_> {
@@ -239,12 +255,17 @@ impl NodeState<'_> {
             let Some(hop) = observation.hops.get_mut(&component.id) else { continue };
             let name = component.name.as_str();
 
-            hop.location = syntax::redact_urls(&component.location).into_owned();
+            let location = self.api.controller.block_location(&component.id, &hop.dropped_at);
+            hop.location = syntax::redact_urls(location.as_ref().unwrap_or(&component.location)).into_owned();
             hop.is_clustered = name == TAIL_SAMPLER;
             hop.is_buffer = hop.is_clustered || name == "otelcol.processor.batch";
             hop.losses = self.losses(component);
             if hop.next.is_empty() {
-                hop.ends = self.ends(component).into_iter().map(|end| end.at(&component.location)).collect();
+                hop.ends = self
+                    .ends(component, &hop.tenants)
+                    .into_iter()
+                    .map(|end| end.at(&component.location))
+                    .collect();
             }
 
             if !component.has_receiver && !log_sources::is_listed(name) && !is_of_other_origin(name) {
@@ -253,9 +274,10 @@ impl NodeState<'_> {
         }
     }
 
-    fn endpoints(&self, id: &str) -> Vec<&EndpointStatus> {
+    fn endpoints(&self, id: &str) -> Vec<&EndpointReport> {
         let kinds = self.signal.kinds();
-        self.after.iter().filter(|status| status.component == id && kinds.contains(&status.items)).collect()
+        let own = self.after.iter().filter(|(writer, report)| writer == id && kinds.contains(&report.items));
+        own.map(|(_, report)| report).collect()
     }
 
     fn total(&self, counts: Option<Vec<(ItemKind, u64)>>) -> u64 {
@@ -278,24 +300,26 @@ impl NodeState<'_> {
             };
         }
 
-        let has_lost = self.endpoints(&component.id).iter().any(|status| status.lost_samples > 0);
-        let has_dropped = self.total(controller.tap(&component.id).map(|tap| tap.dropped())) > 0;
-        if has_lost || has_dropped || component.name == TAIL_SAMPLER {
-            Losses::Possible
-        } else {
-            Losses::None
-        }
+        let is_removed = |entry: &self_metrics::AccountEntry| {
+            self.signal.kinds().contains(&entry.items) && matches!(entry.fate, Fate::Filtered | Fate::Lost(_))
+        };
+        let has_removed =
+            controller.account(&component.id).is_some_and(|account| account.sum(is_removed) > 0);
+        if has_removed || component.name == TAIL_SAMPLER { Losses::Possible } else { Losses::None }
     }
 
     /// Describes what a component does with the items that it forwards to no other.
-    fn ends(&self, component: &ComponentInfo) -> Vec<Step> {
+    fn ends(&self, component: &ComponentInfo, tenants: &BTreeSet<String>) -> Vec<Step> {
         let ComponentInfo { id, name, health, .. } = component;
         let items = self.signal.items();
 
         let endpoints = self.endpoints(id);
         if !endpoints.is_empty() {
-            let steps = endpoints.into_iter().map(|status| self.delivery(component, status));
-            return steps.chain(self.unassigned_failure(component)).collect();
+            let named = tenants.iter().map(|tenant| Some(tenant.as_str()));
+            let tenants = Vec::from_iter(named.chain(tenants.is_empty().then_some(None)));
+            let pairs =
+                endpoints.into_iter().flat_map(|report| tenants.iter().map(move |tenant| (report, *tenant)));
+            return pairs.map(|(report, tenant)| self.delivery(component, report, tenant)).collect();
         }
 
         let is_exporter =
@@ -321,23 +345,21 @@ impl NodeState<'_> {
         vec![step]
     }
 
-    /// Reports a failing endpoint that has another name in the metrics, like a backend of a load balancer.
-    fn unassigned_failure(&self, writer: &ComponentInfo) -> Option<Step> {
-        let HealthCause::Endpoints(failures) = &writer.health.cause else { return None };
-        let has_status =
-            |name: &str| self.after.iter().any(|status| status.component == writer.id && status.name == name);
+    fn delivery(&self, writer: &ComponentInfo, status: &EndpointReport, tenant: Option<&str>) -> Step {
+        if endpoint::has_own_error(writer) {
+            return endpoint::unknown_delivery(writer);
+        }
 
-        let failure = failures.iter().find(|failure| !has_status(&failure.name))?;
-        let text = format!("an endpoint of {} fails: {}", writer.id, failure.error);
-        let remedy = advice::for_error(writer.health.error_kind, &failure.error).unwrap_or_default();
-        Some(Step::new(Stage::Receiver, Outcome::Unconfirmed, text).with_remedy(remedy))
-    }
-
-    fn delivery(&self, writer: &ComponentInfo, status: &EndpointStatus) -> Step {
-        let EndpointStatus { url, items, .. } = status;
-        let mut step = endpoint::delivery(writer, url, Some(status), MAX_LAG_SECONDS);
+        let EndpointReport { url, items, .. } = status;
+        let state = endpoint::EndpointState {
+            report: status.clone(),
+            location: String::new(),
+            interval: Duration::ZERO,
+            source: None,
+        };
+        let mut step = state.delivery(tenant);
         if step.stage == Stage::Queue && step.outcome == Outcome::Pending {
-            if status.sent_samples == 0 && status.waiting_samples == 0 {
+            if status.delivered == 0 && status.pending == 0 {
                 let text = format!("{} has sent no {items} to {url}, and has none queued", writer.id);
                 return Step::new(Stage::Queue, Outcome::Unconfirmed, text)
                     .with_remedy("Repeat the command while the application is active.");
@@ -347,21 +369,21 @@ impl NodeState<'_> {
             step.remedy = "Repeat the command, and check collector cluster delivery.".to_owned();
         }
 
-        let is_same =
-            |other: &&EndpointStatus| other.component == status.component && other.name == status.name;
-        let Some(before) = self.before.iter().find(is_same).filter(|_| step.outcome == Outcome::Sent) else {
+        let is_same = |(id, other): &&(String, EndpointReport)| *id == writer.id && other.name == status.name;
+        let Some((_, before)) = self.before.iter().find(is_same).filter(|_| step.outcome == Outcome::Sent)
+        else {
             return step;
         };
 
-        // These writers report no lag, so a receiver that hangs is noticed by the queue's progress.
-        let lost = status.lost_samples.saturating_sub(before.lost_samples);
-        let is_stalled = before.waiting_samples > 0 && status.sent_samples == before.sent_samples;
+        // A receiver that hangs is noticed sooner by the queue's progress than by its lag.
+        let lost = status.lost.saturating_sub(before.lost);
+        let is_stalled = before.pending > 0 && status.delivered == before.delivered;
         if lost > 0 {
             let text = format!("the queue for {url} has just lost {} {items}", number(lost));
             Step::new(Stage::Queue, Outcome::Unconfirmed, text)
                 .with_remedy("Check collector cluster delivery.")
-        } else if is_stalled && status.waiting_samples > 0 {
-            let text = format!("{} {items} wait in the queue for {url}", number(status.waiting_samples));
+        } else if is_stalled && status.pending > 0 && status.delayed_tenants.is_empty() {
+            let text = format!("{} {items} wait in the queue for {url}", number(status.pending));
             Step::new(Stage::Queue, Outcome::Pending, text).with_remedy("Check the receiver's latency.")
         } else if writer.name == "otelcol.exporter.loadbalancing" {
             // Its backends are often the nodes of this cluster.

@@ -150,8 +150,12 @@ impl<'a> Walk<'a> {
             } else {
                 (Outcome::NotSent, "all observed")
             };
+            let remedy = hop.loss.map_or(
+                "If that is not intended, change it; collector tap lists the dropped items.",
+                |cause| cause.remedy(),
+            );
             return step(outcome, format!("{share} {items} are dropped in {id} by {reason}"))
-                .with_remedy("If that is not intended, change it; collector tap lists the dropped items.");
+                .with_remedy(remedy);
         }
 
         if hop.has_passed {

@@ -2,15 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
-use component::{HealthState, LabelMatcher as _, Target};
+use component::{HealthState, Target};
 use model::LabelsBuilder;
 use runtime::ComponentInfo;
 use syntax::FromValue as _;
+use tail::FileSearch;
 
 use super::observation::Observation;
-use super::selection::{Selection, is_path};
-use super::sources::{Source, remedy_for};
+use super::selection::Selection;
+use super::sources::Source;
+use crate::advice;
 use crate::api::diagnosis::discovery;
 use crate::api::diagnosis::query::{POD, first_of};
 use crate::api::diagnosis::report::{Stage, Step};
@@ -21,7 +24,8 @@ use crate::{Api, topology};
 /// The name of the component that expands patterns.
 pub(super) const FILE_MATCH: &str = "local.file_match";
 const PATH: &str = "__path__";
-const WILDCARDS: [char; 6] = ['*', '?', '[', ']', '{', '}'];
+/// The number of patterns that are searched again to find a directory that cannot be listed.
+const MAX_SEARCHES: usize = 20;
 /// The number of patterns in a message. A pod has one for each container.
 const MAX_PATTERNS: usize = 3;
 
@@ -33,7 +37,7 @@ pub(super) fn add_unread(
     observation: &mut Observation,
 ) {
     // A file that is open does not depend on the listing of its directory.
-    if matches!(selection, Selection::File(_)) && !observation.sources.is_empty() {
+    if selection.literal_path().is_some() && !observation.sources.is_empty() {
         return;
     }
 
@@ -91,7 +95,13 @@ fn patterns_of(api: &Api, id: &str, selection: &Selection) -> Vec<LabelsBuilder>
 
     let targets = Vec::<Target>::from_value(value).unwrap_or_default();
     let labels = targets.iter().map(|target| target.0.to_builder());
-    labels.filter(|target| selection.has_path_target(target)).collect()
+    let covers_file = |target: &LabelsBuilder| {
+        let search = || FileSearch::new(target.get(PATH)?, "", Duration::ZERO).ok();
+        selection
+            .literal_path()
+            .is_some_and(|path| search().is_some_and(|search| search.matches(Path::new(path))))
+    };
+    labels.filter(|target| selection.has_path_target(target) || covers_file(target)).collect()
 }
 
 /// Reports a directory that the component cannot list as a failed source, if the subject may have files in it.
@@ -106,53 +116,16 @@ fn unreadable_directory(
         return None;
     }
 
-    // Only the message has the directory, which precedes the error of the operating system.
-    let mut parts = health.message.split(": ");
-    let directory = parts.find(|part| is_path(part))?;
-    let error = Vec::from_iter(parts).join(": ");
+    // For one file, only its own directory matters.
+    let own_directory = selection
+        .literal_path()
+        .and_then(|path| Path::new(path).with_file_name("*").to_str().map(str::to_owned));
+    let mut searches =
+        patterns.iter().filter_map(|target| own_directory.as_deref().or(target.get(PATH))).take(MAX_SEARCHES);
+    let error = searches
+        .find_map(|pattern| FileSearch::new(pattern, "", Duration::ZERO).ok()?.for_each(&mut |_| ()).pop())?;
 
-    let is_affected = match selection {
-        Selection::File(path) => Path::new(path).starts_with(directory),
-        Selection::Query { .. } => {
-            selection.matches(&[("filename", directory)])
-                || patterns
-                    .iter()
-                    .filter_map(|target| target.get(PATH))
-                    .any(|path| may_enter(path, directory))
-        }
-    };
-    if !is_affected {
-        return None;
-    }
-
-    let text = format!("{id} on {} cannot read {directory}: {error}", api.name);
-    let step = Step::failed(Stage::Source, text).at(location).with_remedy(remedy_for(&error));
+    let step = Step::failed(Stage::Source, format!("{id} on {} cannot read {error}", api.name));
+    let step = step.at(location).with_remedy(advice::for_kind(error.kind).unwrap_or_default());
     Some(Source { component: id.clone(), state: LogSourceState::Failed, step })
-}
-
-/// Whether a pattern may match files in a directory. Only the text around the wildcards of a name is compared.
-fn may_enter(pattern: &str, directory: &str) -> bool {
-    let names = pattern.split(['/', '\\']).take_while(|name| *name != "**");
-
-    names.zip(directory.split(['/', '\\'])).all(|(wanted, name)| {
-        match wanted.split_once(WILDCARDS).zip(wanted.rsplit_once(WILDCARDS)) {
-            Some(((prefix, _), (_, suffix))) => name.starts_with(prefix) && name.ends_with(suffix),
-            None => wanted == name,
-        }
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn unreadable_directory_concerns_only_the_patterns_that_enter_it() {
-        for pattern in ["/pods/*/*.log", "/pods/*_1/app/*.log", "/**/*.log", "/pods/cart_1/0.log"] {
-            assert!(may_enter(pattern, "/pods/cart_1"), "{pattern}");
-        }
-        for pattern in ["/pods/*_2/app/*.log", "/pods/web/*.log", "/var/**/*.log"] {
-            assert!(!may_enter(pattern, "/pods/cart_1"), "{pattern}");
-        }
-    }
 }

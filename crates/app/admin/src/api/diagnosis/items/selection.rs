@@ -2,14 +2,15 @@
 //! query cannot probe the content of a line or the other attributes of a span.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use component::LabelMatcher;
 use model::LabelsBuilder;
+use tail::FileSearch;
 
 use crate::api::diagnosis::query::{NAMESPACE, Name, ObjectKind, POD, TargetQuery, first_of};
 use crate::api::diagnosis::subject::Subject;
 use crate::api::log_sources::LogSource;
-use crate::api::selector;
 
 /// Whether the text is the path of a file. It must be checked first, because `a/b` is also a pod.
 pub(crate) fn is_path(text: &str) -> bool {
@@ -77,7 +78,8 @@ fn pod_of_container(id: &str) -> Option<(&str, &str)> {
 
 /// A subject in a form that a tap can keep.
 pub(super) enum Selection {
-    File(String),
+    /// A path, or a pattern of paths.
+    File(String, Option<FileSearch>),
     Query {
         query: TargetQuery,
         /// The namespaces of the subject's pods, by the name of the pod.
@@ -90,7 +92,10 @@ pub(super) enum Selection {
 impl Selection {
     pub fn new(target: &str) -> Result<Self, String> {
         if is_path(target) {
-            return Ok(Self::File(target.to_owned()));
+            let pattern = target
+                .contains(['*', '?', '[', '{'])
+                .then(|| FileSearch::new(target, "", std::time::Duration::ZERO));
+            return Ok(Self::File(target.to_owned(), pattern.and_then(Result::ok)));
         }
 
         let query = TargetQuery::parse(target)?;
@@ -102,14 +107,15 @@ impl Selection {
         Ok(Self::Query { query, pods, foreign_pods })
     }
 
-    pub fn has_source(&self, source: &LogSource) -> bool {
-        let parsed = selector::parse(&source.labels).ok();
+    /// Returns the path, if the subject is one file.
+    pub fn literal_path(&self) -> Option<&str> {
+        if let Self::File(path, None) = self { Some(path) } else { None }
+    }
 
+    pub fn has_source(&self, source: &LogSource) -> bool {
         // The name is a path or the ID of a container, and applies if no label names the pod.
         let mut labels = vec![("filename", source.name.as_str()), ("instance", source.name.as_str())];
-        for (name, _, value) in parsed.iter().flat_map(|parsed| parsed.matchers()) {
-            labels.push((name, value));
-        }
+        labels.extend(source.label_set.iter().flat_map(model::Labels::iter));
         self.matches(&labels)
     }
 
@@ -127,7 +133,11 @@ impl LabelMatcher for Selection {
     fn matches(&self, labels: &[(&str, &str)]) -> bool {
         let origin = Origin::read(labels);
         let (query, pods, foreign_pods) = match self {
-            Self::File(path) => return origin.file == Some(path.as_str()),
+            Self::File(path, pattern) => {
+                let is_match =
+                    |file: &str| pattern.as_ref().is_some_and(|pattern| pattern.matches(Path::new(file)));
+                return origin.file.is_some_and(|file| file == path || is_match(file));
+            }
             Self::Query { query, pods, foreign_pods } => (query, pods, foreign_pods),
         };
 
@@ -160,5 +170,11 @@ fn is_named(origin: &Origin<'_>, name: &Name) -> bool {
 
     origin.pod.is_some_and(|pod| name.is_object(ObjectKind::Pod, namespace, pod))
         || origin.service.is_some_and(|service| name.is_object(ObjectKind::Service, namespace, service))
-        || [origin.job, origin.service, origin.file].contains(&Some(name.text.as_str()))
+        || [
+            origin.job,
+            origin.service,
+            origin.file,
+            origin.file.and_then(|file| Path::new(file).file_name()?.to_str()),
+        ]
+        .contains(&Some(name.text.as_str()))
 }

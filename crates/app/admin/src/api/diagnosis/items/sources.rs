@@ -31,7 +31,7 @@ pub(super) struct Source {
 
 /// Adds the sources of the subject, and a gap for those that could not be listed.
 pub(super) async fn add_matching(api: &Api, selection: &Selection, observation: &mut Observation) {
-    let q = if let Selection::File(path) = selection { path.clone() } else { String::new() };
+    let q = selection.literal_path().unwrap_or_default().to_owned();
     let filter = LogSourceFilter { q, rows: log_sources::MAX_LISTED, ..LogSourceFilter::default() };
     let mut listing = log_sources::local(api, &filter).await;
 
@@ -67,12 +67,6 @@ fn has_forwarded(api: &Api, id: &str) -> bool {
     api.controller.tap(id).is_none_or(|tap| tap.sent().iter().any(|(_, count)| *count > 0))
 }
 
-/// Returns the remedy for an error of the operating system, of which only the text is known.
-pub(super) fn remedy_for(error: &str) -> &'static str {
-    let is_denied = error.to_lowercase().contains("permission denied");
-    if is_denied { "Check the access rights of the collector's user." } else { "" }
-}
-
 /// `has_line` specifies whether a line of the source is known to have been read.
 fn describe(source: &LogSource, has_line: bool) -> Step {
     let LogSource { node, component, name, error, .. } = source;
@@ -82,7 +76,7 @@ fn describe(source: &LogSource, has_line: bool) -> Step {
 
     match source.state {
         LogSourceState::Failed => step(Outcome::NotSent, format!("{reader} cannot read {name}: {error}"))
-            .with_remedy(remedy_for(error)),
+            .with_remedy(advice::for_kind(source.error_kind).unwrap_or_default()),
         LogSourceState::Missing => step(Outcome::NotSent, format!("{name} does not exist for {reader}"))
             .with_remedy("Check the path, and that its volume is mounted."),
         LogSourceState::Inactive => {
@@ -126,10 +120,7 @@ pub(super) fn causes(
         }
         if is_source && (health.state >= HealthState::Unhealthy || health.is_degraded) {
             let text = format!("{id} on {} reports: {}", api.name, health.message);
-            let remedy = match remedy_for(&health.message) {
-                "" => advice::for_error(health.error_kind, &health.message).unwrap_or_default(),
-                remedy => remedy,
-            };
+            let remedy = advice::for_error(health.error_kind, &health.message).unwrap_or_default();
             causes
                 .push(Step::new(Stage::Source, Outcome::Unconfirmed, text).at(location).with_remedy(remedy));
         }

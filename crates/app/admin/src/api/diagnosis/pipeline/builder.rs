@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use component::EndpointReport;
 use component::{HealthState, MetricsReceiver};
 use model::relabel::NameScheme;
 use model::source_state::SourceId;
@@ -10,27 +11,26 @@ use prometheus_components::{aggregate as aggregate_component, enrich, limit, rel
 use runtime::ComponentInfo;
 use scrape::series::NameValidation;
 use scrape::{Config, Target};
+use self_metrics::LossCause;
 
 use super::{Action, Operation, OperationId, Pipeline, StepId};
 use crate::Api;
-use crate::api::delivery::EndpointStatus;
 use crate::api::diagnosis::arguments_of;
 use crate::api::diagnosis::job::Job;
-use crate::api::diagnosis::rejections::Rejection;
 use crate::api::diagnosis::report::{Outcome, Stage, Step};
 use crate::api::diagnosis::rules::{self, RuleChain};
+use crate::api::flows::LossKey;
 
 /// Builds the pipeline of one target, or the writers alone.
 pub(crate) struct PipelineBuilder<'a> {
     pub(super) api: &'a Api,
     components: &'a [ComponentInfo],
     /// The target and its job. Without them, only writers can be built.
-    scrape: Option<(&'a Target, &'a Config)>,
+    pub(super) scrape: Option<(&'a Target, &'a Config)>,
     /// The time between the samples of a series.
     pub(super) interval: Duration,
     /// The state of this node's queues. Without it, every delivery is unconfirmed.
-    pub statuses: Vec<EndpointStatus>,
-    pub rejections: Vec<Rejection>,
+    pub endpoints: Vec<(String, EndpointReport)>,
     pipeline: Pipeline,
     /// The first operation of each component that has been added.
     added: HashMap<String, OperationId>,
@@ -60,8 +60,7 @@ impl<'a> PipelineBuilder<'a> {
             components,
             scrape: None,
             interval,
-            statuses: Vec::new(),
-            rejections: Vec::new(),
+            endpoints: Vec::new(),
             pipeline: Pipeline::default(),
             added: HashMap::new(),
         }
@@ -162,10 +161,9 @@ impl<'a> PipelineBuilder<'a> {
 
     /// Adds the limits of the scrape. They have admitted exactly the series that the target has now.
     fn add_job_limits(&mut self, job: &Job<'_>) -> OperationId {
-        let Some((target, config)) = self.scrape else { return self.add_operation(Action::Pass, None) };
+        let Some((target, _)) = self.scrape else { return self.add_operation(Action::Pass, None) };
         let status = target.status();
-        let has_limit = target.series_limit > 0 || config.rules.new_series_per_hour_limit > 0;
-        if !has_limit || status.warning.is_empty() {
+        if status.dropped.as_ref().is_none_or(|dropped| dropped.limited == 0) {
             return self.add_operation(Action::Pass, None);
         }
 
@@ -250,6 +248,15 @@ impl<'a> PipelineBuilder<'a> {
             )
         } else {
             let arguments = arguments_of::<aggregate_component::Arguments>(api, id)?;
+            let is_at_limit = |loss: &LossKey| {
+                loss.component == *id && matches!(loss.cause, LossCause::Memory | LossCause::Limit)
+            };
+            if let Some(loss) = api.flows.ongoing_losses(&api.controller).into_iter().find(is_at_limit) {
+                return Some((
+                    self.add_end(Step::of_loss(Stage::Aggregation, &loss).at(&component.location)),
+                    Vec::new(),
+                ));
+            }
             let action =
                 Action::Aggregate { rules: arguments.rules().ok()?, keeps_input: arguments.keep_input };
             (Stage::Aggregation, action, arguments.forward_to.clone())

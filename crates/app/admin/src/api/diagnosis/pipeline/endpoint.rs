@@ -1,21 +1,165 @@
 //! Adds the endpoints of a `prometheus.remote_write` to a pipeline, with the state of their queues.
 
+use std::collections::HashMap;
+use std::time::Duration;
+
+use component::EndpointReport;
 use component::{EndpointCondition, HealthCause, HealthState};
+use model::LabelsBuilder;
 use model::relabel::NameScheme;
 use prometheus_components::remote_write::Arguments;
 use runtime::ComponentInfo;
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::StepId;
 use super::{Action, Endpoint, OperationId, PipelineBuilder};
 use crate::advice;
-use crate::api::delivery::EndpointStatus;
-use crate::api::diagnosis::rejections::Rejection;
 use crate::api::diagnosis::report::{Outcome, Stage, Step};
 use crate::api::diagnosis::rules::RuleChain;
 use crate::ui::number;
 
 /// A queue has a backlog if it is behind by this much more than a scrape interval.
-const MAX_LAG_SECONDS: u64 = 60;
+pub(crate) const MAX_LAG: Duration = Duration::from_secs(60);
+
+/// The step at which the series of each tenant of an endpoint end.
+pub(super) struct TenantSteps {
+    label: String,
+    default: String,
+    state: EndpointState,
+    known: HashMap<String, StepId>,
+}
+
+impl TenantSteps {
+    pub fn step_for(&mut self, labels: &LabelsBuilder, steps: &mut Vec<Step>) -> StepId {
+        let tenant = labels.get(&self.label).unwrap_or(&self.default);
+        *self.known.entry(tenant.to_owned()).or_insert_with(|| {
+            steps.push(self.state.delivery(Some(tenant)));
+            StepId(steps.len() - 1)
+        })
+    }
+
+    pub fn contains(&self, step: StepId) -> bool {
+        self.known.values().any(|known| *known == step)
+    }
+}
+
+/// What is known about an endpoint.
+#[derive(Clone)]
+pub(crate) struct EndpointState {
+    pub report: EndpointReport,
+    pub location: String,
+    /// The time between the items of the subject.
+    pub interval: Duration,
+    /// The scraped source of the items, if they have one.
+    pub source: Option<u64>,
+}
+
+impl EndpointState {
+    /// Describes what happens to the items of a tenant. Receivers do not respond for each item.
+    pub fn delivery(&self, tenant: Option<&str>) -> Step {
+        let EndpointReport { url, delivered, .. } = &self.report;
+        let of_tenant = tenant.map(|tenant| format!(" of the tenant {tenant:?}")).unwrap_or_default();
+
+        let step = self
+            .failure(tenant)
+            .or_else(|| self.backlog())
+            .or_else(|| self.rejection(Outcome::Unconfirmed).filter(|_| self.is_rejecting()));
+        let step = step.unwrap_or_else(|| match delivered {
+            0 => Step::new(
+                Stage::Queue,
+                Outcome::Pending,
+                format!("the first request to {url} is still queued"),
+            )
+            .with_remedy("Wait for batch_send_deadline."),
+            _ => Step::passed(Stage::Receiver, format!("{url} accepts the requests{of_tenant}")),
+        });
+        step.at(&self.location)
+    }
+
+    fn failure(&self, tenant: Option<&str>) -> Option<Step> {
+        let EndpointReport { url, items, failure, delayed_tenants, fails_only_for_tenants, .. } =
+            &self.report;
+        let step = |outcome, state: &str, error: &component::ClassifiedError, remedy| {
+            let remedy = advice::for_error(error.kind, &error.message).unwrap_or(remedy);
+            Step::new(Stage::Receiver, outcome, format!("the endpoint {url} {state}: {error}"))
+                .with_remedy(remedy)
+        };
+
+        if let Some((name, error)) = delayed_tenants.iter().find(|(name, _)| Some(&**name) == tenant) {
+            return Some(step(
+                Outcome::NotSent,
+                &format!("fails for the tenant {name:?}"),
+                error,
+                "Check the receiver.",
+            ));
+        }
+        let (condition, error) = failure.as_ref()?;
+        Some(match condition {
+            EndpointCondition::Failing if *fails_only_for_tenants && tenant.is_some() => return None,
+            EndpointCondition::Failing
+                if *fails_only_for_tenants && delayed_tenants.iter().all(|(name, _)| !name.is_empty()) =>
+            {
+                step(Outcome::Unconfirmed, "fails for some tenants", error, "Check the receiver.")
+            }
+            EndpointCondition::Failing => step(Outcome::NotSent, "fails", error, "Check the receiver."),
+            EndpointCondition::RateLimited => {
+                step(Outcome::Pending, "is rate limited", error, "Raise the limit, or send less.")
+            }
+            EndpointCondition::Rejecting | EndpointCondition::RejectingLargeShare => step(
+                Outcome::Unconfirmed,
+                &format!("has rejected {items}"),
+                error,
+                "Fix the cause that the receiver names.",
+            ),
+        })
+    }
+
+    fn backlog(&self) -> Option<Step> {
+        let EndpointReport { url, shared_lag, pending, overdue_sources, .. } = &self.report;
+        if *shared_lag <= MAX_LAG + self.interval || *pending == 0 {
+            return None;
+        }
+
+        let lag = shared_lag.as_secs();
+        match self.source.filter(|_| !overdue_sources.is_empty()) {
+            None => Some(
+                Step::new(Stage::Queue, Outcome::Pending, format!("the queue for {url} is {lag} s behind"))
+                    .with_remedy("If the lag grows, check the receiver's latency and max_shards."),
+            ),
+            Some(source) => overdue_sources.contains(&source).then(|| {
+                let text = format!(
+                    "the samples for {url} wait until another node has sent earlier ones of the target"
+                );
+                Step::new(Stage::Queue, Outcome::Pending, text)
+                    .with_remedy("Check that node with collector cluster delivery.")
+            }),
+        }
+    }
+
+    /// Whether the last rejection can concern the last scrape. Health omits one that a success has followed.
+    fn is_rejecting(&self) -> bool {
+        let is_recent = |(age, _): &(Duration, _)| *age <= self.interval + MAX_LAG;
+        self.report.items == self_metrics::items::SAMPLES
+            && self.report.last_rejection.as_ref().is_some_and(is_recent)
+    }
+
+    fn rejection(&self, outcome: Outcome) -> Option<Step> {
+        let (age, error) = self.report.last_rejection.as_ref()?;
+        let age = syntax::format_duration(Duration::from_secs(age.as_secs()));
+        let text = format!("the endpoint {} rejected samples {age} ago: {error}", self.report.url);
+        Some(Step::new(Stage::Receiver, outcome, text).with_remedy("Fix the cause that the receiver names."))
+    }
+}
+
+/// Reports a writer whose own error leaves the state of its endpoints unknown.
+pub(crate) fn unknown_delivery(writer: &ComponentInfo) -> Step {
+    Step::new(Stage::Queue, Outcome::Unconfirmed, format!("{} reports: {}", writer.id, writer.health.message))
+}
+
+/// Whether a writer has an error that is not about single endpoints.
+pub(crate) fn has_own_error(writer: &ComponentInfo) -> bool {
+    writer.health.state >= HealthState::Unhealthy && !matches!(writer.health.cause, HealthCause::Endpoints(_))
+}
 
 impl PipelineBuilder<'_> {
     pub(super) fn add_writer(&mut self, writer: &ComponentInfo, arguments: &Arguments) -> OperationId {
@@ -35,13 +179,13 @@ impl PipelineBuilder<'_> {
             };
             let rules = self.add_rules(Stage::WriteRules, &owner, chain, locate);
 
-            let status = self.take_status(writer, arguments, index);
-            let queue = self.add_queue(writer, arguments, index, status.as_ref());
+            let state = self.take_state(writer, arguments, index);
+            let queue = self.add_queue(writer, &arguments.endpoint[index], index, state.as_ref());
             let labels =
                 self.add_operation(Action::AddMissingLabels(arguments.external_labels.clone()), None);
 
             // The error quotes a series as it enters the writer.
-            let rejection = self.add_rejection(writer, &endpoint.url.to_string(), status.as_ref());
+            let rejection = self.add_rejection(writer, state.as_ref());
             self.connect(rejection, vec![labels]);
             self.connect(labels, vec![rules]);
             self.connect(rules, vec![queue]);
@@ -53,40 +197,25 @@ impl PipelineBuilder<'_> {
         operation
     }
 
-    fn last_rejection(&self, status: Option<&EndpointStatus>) -> Option<&Rejection> {
-        let EndpointStatus { component, name, .. } = status?;
-        self.rejections.iter().find(|rejection| rejection.writer == *component && rejection.endpoint == *name)
-    }
-
-    fn add_rejection(
-        &mut self,
-        writer: &ComponentInfo,
-        url: &str,
-        status: Option<&EndpointStatus>,
-    ) -> OperationId {
-        let Some(rejection) = self.last_rejection(status) else {
-            return self.add_operation(Action::Pass, None);
-        };
-
+    fn add_rejection(&mut self, writer: &ComponentInfo, state: Option<&EndpointState>) -> OperationId {
         // An old rejection can still be the cause, because a sample with a fixed timestamp is sent only once.
-        let outcome =
-            if rejection.is_recent(self.interval) { Outcome::NotSent } else { Outcome::Unconfirmed };
-        let message = rejection.message.clone();
-        let step = rejection.step(url, outcome).at(&writer.location);
+        let rejection = state.and_then(|state| {
+            let outcome = if state.is_rejecting() { Outcome::NotSent } else { Outcome::Unconfirmed };
+            state.rejection(outcome).zip(state.report.last_rejection.clone())
+        });
+        let Some((step, (_, error))) = rejection else { return self.add_operation(Action::Pass, None) };
 
-        let end = self.add_step(step);
-        self.add_operation(Action::RejectQuoted(message, end), None)
+        let end = self.add_step(step.at(&writer.location));
+        self.add_operation(Action::RejectQuoted(error.message, end), None)
     }
 
     fn add_queue(
         &mut self,
         writer: &ComponentInfo,
-        arguments: &Arguments,
+        endpoint: &prometheus_components::remote_write::Endpoint,
         index: usize,
-        status: Option<&EndpointStatus>,
+        state: Option<&EndpointState>,
     ) -> OperationId {
-        let endpoint = &arguments.endpoint[index];
-        let url = endpoint.url.to_string();
         let location =
             self.api.controller.block_location(&writer.id, &[("endpoint", index)]).unwrap_or_default();
 
@@ -95,111 +224,89 @@ impl PipelineBuilder<'_> {
         let native =
             Step::failed(Stage::WriteRules, format!("{} does not send native histograms", writer.id));
         let native = native.at(&location).with_remedy("Set send_native_histograms = true in the endpoint.");
-        let native_histogram = (!endpoint.send_native_histograms).then(|| self.add_step(native));
+        let native = if endpoint.send_native_histograms {
+            state.and_then(|state| self.unsupported_histograms(writer, state))
+        } else {
+            Some(native)
+        };
+        let native_histogram = native.map(|step| self.add_step(step));
 
-        let passage = status.map(|status| {
-            let certain = status.lost_samples.saturating_sub(status.unconfirmed_samples);
-            let [pending, mut lost] = [status.waiting_samples, certain].map(number);
-            if status.unconfirmed_samples > 0 {
-                lost = format!("{lost}; {} more are unconfirmed", number(status.unconfirmed_samples));
+        let passage = state.map(|EndpointState { report, .. }| {
+            let [pending, mut lost] = [report.pending, report.lost - report.unconfirmed].map(number);
+            if report.unconfirmed > 0 {
+                lost = format!("{lost}; {} more are unconfirmed", number(report.unconfirmed));
             }
-
             self.add_step(Step::passed(
                 Stage::Queue,
                 format!("{} has {pending} samples pending, and has lost {lost}", writer.id),
             ))
         });
 
-        let max_lag = MAX_LAG_SECONDS + self.interval.as_secs();
-        let mut delivery = delivery(writer, &url, status, max_lag);
-        if let Some(rejection) = self.last_rejection(status)
-            && rejection.is_recent(self.interval)
-            && delivery.outcome == Outcome::Sent
-        {
-            delivery = rejection.step(&url, Outcome::Unconfirmed);
-        }
-        let delivery = self.add_step(delivery.at(&location));
+        let state = state.filter(|_| !has_own_error(writer));
+        let delivery = self.add_step(
+            state.map_or_else(|| unknown_delivery(writer).at(&location), |state| state.delivery(None)),
+        );
+        let tenants = endpoint.tenant.as_ref().zip(state).map(|(tenant, state)| TenantSteps {
+            label: tenant.label.clone(),
+            default: tenant.default.clone(),
+            state: state.clone(),
+            known: HashMap::new(),
+        });
 
         let tenant = endpoint.headers.iter().find(|(name, _)| name.eq_ignore_ascii_case("x-scope-orgid"));
         let tenant = tenant.map_or("", |(_, value)| value.expose());
         let destination = xxh3_64(format!("{} {tenant}", endpoint.url.identity()).as_bytes());
         self.add_operation(
-            Action::Send(Endpoint { destination, delivery, collision, native_histogram }),
+            Action::Send(Endpoint { destination, delivery, collision, native_histogram, tenants }),
             passage,
         )
     }
 
-    /// Removes the status of an endpoint. Unnamed endpoints with the same URL are listed in their order.
-    fn take_status(
+    /// Reports an endpoint that drops native histograms which its protocol or its backend does not accept.
+    fn unsupported_histograms(&self, writer: &ComponentInfo, state: &EndpointState) -> Option<Step> {
+        let url = &state.report.url;
+        let losses = self.api.flows.ongoing_losses(&self.api.controller);
+        losses.iter().find(|loss| {
+            (&loss.component, &loss.destination, loss.cause)
+                == (&writer.id, url, self_metrics::LossCause::Unsupported)
+        })?;
+
+        // Under remote write 1.0, only those with custom buckets are dropped.
+        let has_custom_buckets = self.scrape.is_some_and(|(target, _)| target.histograms.convert_classic);
+        let outcome = if has_custom_buckets { Outcome::NotSent } else { Outcome::Unconfirmed };
+        let step = Step::new(
+            Stage::WriteRules,
+            outcome,
+            format!("the endpoint {url} does not accept some native histograms"),
+        );
+        Some(step.at(&state.location).with_remedy(
+            "Enable them in the backend. For custom buckets, set protobuf_message to remote write 2.0.",
+        ))
+    }
+
+    /// Removes the report of an endpoint. Unnamed endpoints with the same URL are listed in their order.
+    fn take_state(
         &mut self,
         writer: &ComponentInfo,
         arguments: &Arguments,
         index: usize,
-    ) -> Option<EndpointStatus> {
+    ) -> Option<EndpointState> {
         let endpoint = &arguments.endpoint[index];
-        let base = |url: &str| {
-            url::Url::parse(url)
-                .ok()
-                .map(|url| url[url::Position::BeforeHost..url::Position::AfterPath].to_owned())
-        };
-
-        let position = self.statuses.iter().position(|status| {
-            let is_named = arguments.endpoint.iter().any(|other| other.name == status.name);
-            let has_url =
-                endpoint.name.is_empty() && !is_named && base(&status.url) == base(&endpoint.url.to_string());
-            status.component == writer.id && (status.name == endpoint.name || has_url)
+        let position = self.endpoints.iter().position(|(id, report)| {
+            let is_named = arguments.endpoint.iter().any(|other| other.name == report.name);
+            let has_url = endpoint.name.is_empty() && !is_named && report.url == endpoint.url.to_string();
+            *id == writer.id && (report.name == endpoint.name || has_url)
         })?;
-        Some(self.statuses.remove(position))
-    }
-}
 
-/// Describes what happens to the items in a queue. Receivers do not respond for each item.
-pub(crate) fn delivery(
-    writer: &ComponentInfo,
-    url: &str,
-    status: Option<&EndpointStatus>,
-    max_lag: u64,
-) -> Step {
-    let health = &writer.health;
-    let has_own_error =
-        health.state >= HealthState::Unhealthy && !matches!(health.cause, HealthCause::Endpoints(_));
-    let Some(status) = status.filter(|_| !has_own_error) else {
-        return Step::new(
-            Stage::Queue,
-            Outcome::Unconfirmed,
-            format!("{} reports: {}", writer.id, health.message),
-        );
-    };
-
-    let failures =
-        if let HealthCause::Endpoints(failures) = &health.cause { failures.as_slice() } else { &[] };
-    if let Some(failure) = failures.iter().find(|failure| failure.name == status.name) {
-        let rejected = format!("has rejected {}", status.items);
-        let (outcome, state, remedy) = match failure.condition {
-            EndpointCondition::Failing => (Outcome::NotSent, "fails", "Check the receiver."),
-            EndpointCondition::RateLimited => {
-                (Outcome::Pending, "is rate limited", "Raise the limit, or send less.")
-            }
-            EndpointCondition::Rejecting | EndpointCondition::RejectingLargeShare => {
-                (Outcome::Unconfirmed, rejected.as_str(), "Fix the cause that the receiver names.")
-            }
-        };
-
-        // The kind of error is that of the component, which can have several.
-        let advice = advice::for_error(health.error_kind, &failure.error).filter(|_| failures.len() == 1);
-        let text = format!("the endpoint {url} {state}: {}", failure.error);
-        return Step::new(Stage::Receiver, outcome, text).with_remedy(advice.unwrap_or(remedy));
-    }
-
-    match status.behind_seconds.filter(|lag| *lag > max_lag && status.waiting_samples > 0) {
-        Some(lag) => {
-            Step::new(Stage::Queue, Outcome::Pending, format!("the queue for {url} is {lag} s behind"))
-                .with_remedy("If the lag grows, check the receiver's latency and max_shards.")
-        }
-        None if status.sent_samples == 0 => {
-            Step::new(Stage::Queue, Outcome::Pending, format!("the first request to {url} is still queued"))
-                .with_remedy("Wait for batch_send_deadline.")
-        }
-        None => Step::passed(Stage::Receiver, format!("{url} accepts the requests")),
+        Some(EndpointState {
+            report: self.endpoints.remove(position).1,
+            location: self
+                .api
+                .controller
+                .block_location(&writer.id, &[("endpoint", index)])
+                .unwrap_or_default(),
+            interval: self.interval,
+            source: self.scrape.map(|(target, _)| target.source()),
+        })
     }
 }

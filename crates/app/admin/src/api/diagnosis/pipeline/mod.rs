@@ -58,6 +58,8 @@ struct Endpoint {
     collision: StepId,
     /// `None` if native histograms are sent.
     native_histogram: Option<StepId>,
+    /// Set if a label selects the tenant. The step `delivery` then only stands for those in here.
+    tenants: Option<endpoint::TenantSteps>,
 }
 
 struct Operation {
@@ -155,6 +157,10 @@ impl Pipeline {
         scraped: SeriesRef<'_>,
     ) -> Option<StepId> {
         let labels = &mut series.labels;
+        let mut delivery = None;
+        if let Action::Send(Endpoint { tenants: Some(tenants), .. }) = &mut self.operations[id.0].action {
+            delivery = Some(tenants.step_for(labels, &mut self.steps));
+        }
         let mut collides = |labels: &LabelsBuilder| {
             let origin = scraped.stable_hash();
             *self.origins.entry((id, hash_pairs(labels.iter()))).or_insert(origin) != origin
@@ -191,7 +197,7 @@ impl Pipeline {
                 let end = if collides(labels) && !series.is_aggregate {
                     series.collided_at.unwrap_or(endpoint.collision)
                 } else {
-                    endpoint.delivery
+                    delivery.unwrap_or(endpoint.delivery)
                 };
 
                 let is_native = self.native_histograms.contains(scraped.metric_name());
@@ -204,7 +210,8 @@ impl Pipeline {
 impl Operation {
     fn destination(&self, end: StepId) -> Option<u64> {
         let Action::Send(endpoint) = &self.action else { return None };
-        (endpoint.delivery == end).then_some(endpoint.destination)
+        (endpoint.delivery == end || endpoint.tenants.as_ref().is_some_and(|tenants| tenants.contains(end)))
+            .then_some(endpoint.destination)
     }
 
     /// Returns what is forwarded for a series that has passed.

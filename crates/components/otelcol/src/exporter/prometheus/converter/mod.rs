@@ -16,6 +16,7 @@ use otlp::Temporality;
 use otlp::{Kind, Otlp, Part, ResourceGroup, Telemetry};
 use parking_lot::Mutex;
 use prometheus::IntCounter;
+use self_metrics::LossCause;
 
 use super::collisions::{self, Collisions};
 use super::moved::Moved;
@@ -280,7 +281,7 @@ impl Converter {
         group.scopes().for_each(|scope| rows.scope(&scope));
         if rows.dropped > 0 {
             self.dropped.inc_by(rows.dropped);
-            self.recorder.count(Kind::Metrics, rows.dropped as usize);
+            self.recorder.count_loss(Kind::Metrics, rows.dropped as usize, LossCause::Unsupported);
             self.health.degraded(UNSUPPORTED);
         }
 
@@ -306,7 +307,7 @@ impl Converter {
         let samples = self.latest.drop_out_of_order(rows, |row| {
             // A histogram or summary has several consecutive rows, but is one dropped item.
             if last_point.replace(row.point_key) != Some(row.point_key) {
-                self.recorder.count(Kind::Metrics, 1);
+                self.recorder.count_loss(Kind::Metrics, 1, LossCause::Timestamp);
                 dropped::publish_out_of_order(&self.recorder, group, row);
             }
         });
