@@ -9,6 +9,8 @@ use clap::Args;
 use convert::{Clustering, Format, Report, SourceFiles, convert_with_files};
 use syntax::Stability;
 
+use super::cluster::table::printable;
+
 #[derive(Args)]
 pub struct Convert {
     /// Format of the source file; by default detected from its keys
@@ -50,11 +52,11 @@ impl Convert {
         ) {
             Ok(converted) => converted,
             Err(error) => {
-                eprintln!("(Critical) cannot convert the file: {error}");
+                eprint!("{}", printable_lines(&format!("(Critical) cannot convert the file: {error}")));
                 return Ok(ExitCode::FAILURE);
             }
         };
-        let mut report_text: String = report.lines().iter().map(|line| format!("{line}\n")).collect();
+        let mut report_text: String = report.lines().iter().map(|line| printable_lines(line)).collect();
         if let Some(level) = required_stability(&converted) {
             report_text += &format!(
                 "(Warning) the result uses {level} features: pass --stability.level={level} to `run` and \
@@ -89,6 +91,11 @@ impl Convert {
         }
         Ok(syntax::decode_text(&bytes)?.into_owned())
     }
+}
+
+/// Escapes the control characters of a message, which may quote the source file.
+fn printable_lines(message: &str) -> String {
+    message.split('\n').map(|line| printable(line) + "\n").collect()
 }
 
 /// Returns the stability level that a configuration needs, or `None` if the default is sufficient or the

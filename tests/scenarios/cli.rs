@@ -80,6 +80,20 @@ impl RunningCollector {
 }
 
 #[tokio::test]
+async fn convert_prints_no_control_characters() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("prometheus.yml");
+    let job = r#"{job_name: "a\e[2J\u202E", "b\e[2J\u202E": 1, static_configs: [{targets: ["c\u202E:1"]}]}"#;
+    std::fs::write(&file, format!("\"d\\e[2J\\u202E\": 1\nscrape_configs: [{job}]\n")).unwrap();
+
+    let output =
+        run(&["convert", "--source-format=prometheus", "--bypass-errors", file.to_str().unwrap()]).await;
+
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(text.contains("[2J") && !text.contains(['\u{1b}', '\u{202e}']), "{text:?}");
+}
+
+#[tokio::test]
 async fn invalid_file_reports_all_errors_with_positions_and_suggestions() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("broken.alloy");

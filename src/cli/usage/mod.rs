@@ -122,9 +122,10 @@ impl Recommend {
         }
         if let Some(first) = plan.untyped_metrics.first() {
             eprintln!(
-                "Warning: {} metrics, such as {first}, are not aggregated because their types are unknown; set \
+                "Warning: {} metrics, such as {}, are not aggregated because their types are unknown; set \
                  honor_metadata = true in prometheus.scrape to use their # TYPE lines.",
-                plan.untyped_metrics.len()
+                plan.untyped_metrics.len(),
+                first.escape_debug()
             );
         }
         Ok(ExitCode::SUCCESS)

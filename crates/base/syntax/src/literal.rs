@@ -66,7 +66,7 @@ pub fn quoted(text: &str) -> String {
             '\n' => quoted.push_str("\\n"),
             '\r' => quoted.push_str("\\r"),
             '\t' => quoted.push_str("\\t"),
-            other if other.is_control() || other == '\u{feff}' => {
+            other if is_display_control(other) || other == '\u{feff}' => {
                 quoted.push_str(&format!("\\u{:04x}", u32::from(other)))
             }
             other => quoted.push(other),
@@ -74,4 +74,11 @@ pub fn quoted(text: &str) -> String {
     }
     quoted.push('"');
     quoted
+}
+
+/// Whether a character can control a terminal, or reorder the text that follows it.
+#[must_use]
+pub fn is_display_control(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

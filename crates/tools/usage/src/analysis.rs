@@ -44,7 +44,7 @@ impl fmt::Display for Finding {
 
 /// Makes a user's text safe for a comment or a terminal.
 pub(crate) fn one_line(text: &str) -> String {
-    let words = text.split(|char: char| char.is_control() || char.is_whitespace());
+    let words = text.split(|char: char| syntax::is_display_control(char) || char.is_whitespace());
     words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
