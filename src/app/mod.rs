@@ -168,7 +168,7 @@ impl App {
         let name: Arc<str> = clustering::node_name(&self.options.flags.cluster).into();
         let api = Api {
             controller: controller.clone(),
-            registrations: registry::all().into(),
+            registrations: registry::families().iter().copied().flatten().collect(),
             name: name.clone(),
             reloader: reloader.clone(),
             logging: self.logging.clone(),

@@ -148,7 +148,7 @@ async fn page_updates_live_and_reports_lost_connection() {
         )
         .await;
     // To the page, a suspended server looks like a connection that died while the browser slept.
-    let connection_lost_script = "document.querySelector('main > .note[role=alert]') !== null";
+    let connection_lost_script = "document.querySelector('#offline .note') !== null";
     process.signal(Signal::Pause);
     browser.wait_until("the page reports the lost connection", connection_lost_script).await;
     process.signal(Signal::Resume);

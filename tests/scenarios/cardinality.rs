@@ -63,7 +63,7 @@ async fn any_node_reports_the_series_of_the_cluster() {
     let report: Value = serde_json::from_str(&run(&command).await).unwrap();
     let rule = report["drop"]["rule"].as_str().unwrap();
     let file = cluster.dir().join("rule.alloy");
-    std::fs::write(&file, rule.replace("prometheus.remote_write.default.receiver", "")).unwrap();
+    std::fs::write(&file, rule).unwrap();
     run(&["validate", file.to_str().unwrap()]).await;
 
     let (status, html) = get_as(&first.url("/cardinality?label=path"), "text/html").await;

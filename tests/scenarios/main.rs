@@ -13,6 +13,7 @@ mod backends;
 mod browser;
 mod browser_cluster;
 mod browser_playground;
+mod browser_updates;
 #[cfg(target_os = "linux")]
 mod callers;
 mod cardinality;

@@ -226,7 +226,9 @@ fn bar(size: u64, largest: u64) -> String {
 fn render_rules(report: &Report) -> String {
     let mut text = String::new();
 
-    if let Some(saving) = report.drop.as_ref().filter(|_| !report.whole_targets) {
+    if let Some(saving) =
+        report.drop.as_ref().filter(|saving| !report.whole_targets && saving.saved_series > 0)
+    {
         text.push_str(&format!(
             "\nDropping these series saves {}:\n\n{}",
             saving.saved_series,
@@ -234,7 +236,7 @@ fn render_rules(report: &Report) -> String {
         ));
     }
 
-    if let Some(saving) = &report.aggregate {
+    if let Some(saving) = report.aggregate.as_ref().filter(|saving| saving.saved_series > 0) {
         text.push_str(&format!(
             "\nAggregating without {} saves {}{} series and leaves {}:\n\n{}",
             printable(&saving.without.join(", ")),
@@ -249,7 +251,7 @@ fn render_rules(report: &Report) -> String {
 
 /// Replaces control characters, which could control the terminal. Tabs and line breaks are part of the rule.
 fn printable_rule(rule: &str) -> String {
-    rule.replace(|c: char| c.is_control() && !matches!(c, '\t' | '\n'), " ")
+    rule.replace(|c: char| syntax::is_display_control(c) && !matches!(c, '\t' | '\n'), " ")
 }
 
 #[cfg(test)]

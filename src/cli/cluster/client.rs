@@ -293,7 +293,7 @@ pub(super) fn format_json<T: Serialize + ?Sized>(response: &T) -> Result<String>
 
 /// Escapes the control characters that JSON allows in strings, because terminals interpret them too.
 pub(super) fn escape_json(json: String) -> String {
-    let is_unescaped = |c: char| admin::is_display_control(c) && c != '\n';
+    let is_unescaped = |c: char| syntax::is_display_control(c) && c != '\n';
     if !json.contains(is_unescaped) {
         return json;
     }

@@ -27,7 +27,7 @@ fn render(timeline: &Timeline) -> String {
     let events = table(["START", "END", "NODES", "EVENT"], rows);
 
     format!(
-        "{events}\nComplete since {}. A node's events are lost when it stops.\n",
+        "{events}\nComplete since {}. A node that crashes loses its events.\n",
         time(timeline.complete_since_ms)
     )
 }

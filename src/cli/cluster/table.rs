@@ -1,6 +1,6 @@
 //! Formats tables for the terminal.
 
-use admin::is_display_control;
+use syntax::is_display_control;
 use syntax::text_table::{self, Layout};
 
 /// Formats a table with columns that fit their content, two spaces apart.

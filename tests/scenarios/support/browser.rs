@@ -21,6 +21,9 @@ const WIDTHS: [u32; 6] = [360, 720, 800, 1440, 1920, 2560];
 const FIND_OVERFLOW: &str = "(document.documentElement.scrollWidth > innerWidth ? document.body : \
     [...document.querySelectorAll('.split > div')].find(half => half.scrollWidth > half.clientWidth + 1))?.innerText ?? null";
 
+/// One of the windows of a browser.
+pub struct Window(Value);
+
 /// A headless browser window, closed on drop.
 pub struct Browser {
     process: Child,
@@ -64,12 +67,54 @@ impl Browser {
             );
             return None;
         };
-        let attach = json!({ "targetId": target["targetId"], "flatten": true });
-        browser.session = browser.call("Target.attachToTarget", attach).await["sessionId"].clone();
-        for domain in ["Page.enable", "Runtime.enable", "Log.enable"] {
-            browser.call(domain, json!({})).await;
-        }
+        browser.attach(&target).await;
         Some(browser)
+    }
+
+    async fn attach(&mut self, target: &Value) {
+        let attach = json!({ "targetId": target["targetId"], "flatten": true });
+        self.session = self.call("Target.attachToTarget", attach).await["sessionId"].clone();
+        for domain in ["Page.enable", "Runtime.enable", "Log.enable"] {
+            self.call(domain, json!({})).await;
+        }
+    }
+
+    /// Opens another visible window, and switches to it. It has connections of its own, because a profile has
+    /// only six for each host.
+    pub async fn open_window(&mut self) -> Window {
+        self.session = Value::Null;
+        let context = self.call("Target.createBrowserContext", json!({})).await["browserContextId"].take();
+        let window = json!({ "url": "about:blank", "browserContextId": context, "newWindow": true });
+
+        let target = self.call("Target.createTarget", window).await;
+        self.attach(&target).await;
+        Window(self.session.clone())
+    }
+
+    /// Directs further calls to a window.
+    pub fn switch_to(&mut self, window: &Window) {
+        self.session = window.0.clone();
+    }
+
+    /// Clicks the link with this text.
+    pub async fn click_link(&mut self, text: &str) {
+        self.evaluate(&format!("[...document.links].find(link => link.innerText === '{text}').click()"))
+            .await;
+    }
+
+    /// Selects an option of the field with this name.
+    pub async fn choose(&mut self, name: &str, value: &str) {
+        let field = format!("document.querySelector('[name={name}]')");
+        self.evaluate(&format!(
+            "{field}.value = '{value}'; {field}.dispatchEvent(new Event('input', {{ bubbles: true }}))"
+        ))
+        .await;
+    }
+
+    /// Types text into the field with this name.
+    pub async fn type_into(&mut self, name: &str, text: &str) {
+        self.evaluate(&format!("document.querySelector('[name={name}]').focus()")).await;
+        self.type_text(text).await;
     }
 
     /// Calls a DevTools protocol method.
@@ -171,6 +216,8 @@ impl Browser {
                 self.set_viewport(width, scheme).await;
                 let overflow = self.evaluate(FIND_OVERFLOW).await;
                 assert!(overflow.is_null(), "{page} is wider than {width} pixels: {overflow}");
+                let header_height = self.evaluate("document.querySelector('header').offsetHeight").await;
+                assert!(header_height.as_u64() < Some(60), "the header of {page} wraps at {width} pixels");
                 if let Some(dir) = std::env::var_os("UI_PICTURES") {
                     let name = format!("{width}-{scheme}{}.png", page.replace(['/', '?'], "-"));
                     self.screenshot(&Path::new(&dir).join(name)).await;

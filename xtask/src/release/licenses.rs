@@ -15,6 +15,7 @@ const INTRODUCTION: &str = "\
 The collector binary contains the Rust standard library (MIT OR Apache-2.0), musl (MIT, Copyright Rich Felker
 et al.), the LLVM runtime libraries (Apache-2.0 WITH LLVM-exception), and the following crates. The license
 files that the crates publish follow the list. The bundled zstd library is used under its BSD license.
+The web UI contains idiomorph (0BSD).
 ";
 
 /// The prefixes of license file names, in lower case.

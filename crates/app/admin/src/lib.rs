@@ -19,9 +19,9 @@ mod ui;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::extract::{OriginalUri, State};
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use serde_json::{Value, json};
@@ -55,7 +55,6 @@ use listener::request_tracing;
 pub use listener::{Listener, bind, gate};
 pub use membership::Clustering;
 pub use reload::Reloader;
-pub use ui::is_display_control;
 
 /// The version of the collector, which all crates of the workspace share.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -89,7 +88,7 @@ pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
 pub struct Api {
     /// The components.
     pub controller: runtime::Controller,
-    /// The available component types, sorted by name, for the reference pages.
+    /// The available component types, for the reference pages.
     pub registrations: Arc<[&'static component::Registration]>,
     /// This node's name.
     pub name: Arc<str>,
@@ -309,19 +308,23 @@ async fn healthy(State(api): State<Api>) -> Response {
 
 /// Reloads the configuration. Responds with 200, or with 400 and the errors, in which case the old
 /// configuration keeps running. Cross-origin browser requests are rejected.
-async fn reload(State(api): State<Api>, caller: Caller, uri: Uri, headers: HeaderMap) -> Response {
+async fn reload(
+    State(api): State<Api>,
+    caller: Caller,
+    OriginalUri(uri): OriginalUri,
+    headers: HeaderMap,
+) -> Response {
     if let Err(denial) = caller.require(Right::Reload, &api.controller) {
         return denial.into_response();
     }
+    let reloader = api.reloader.clone();
     let response =
-        run_on_data_runtime(&api.data_runtime, async move { api.reloader.reload("/-/reload").await }).await;
-    // The UI's reload button sends this query, and its page shows the result.
-    if uri.query() == Some("back") && response.as_ref().is_none_or(Result::is_ok) {
-        let page = headers.get(header::REFERER).and_then(|page| page.to_str().ok()?.parse::<Uri>().ok());
-        let page = page.map(|page| page.path().to_owned()).unwrap_or_default();
-        return Redirect::to(&format!("/{}", page.trim_start_matches('/'))).into_response();
-    }
+        run_on_data_runtime(&api.data_runtime, async move { reloader.reload("/-/reload").await }).await;
     match response {
+        // The UI's reload button sends this query.
+        Some(outcome) if uri.query() == Some("back") => {
+            ui::reload::response(&api, caller, &uri, &headers, &outcome)
+        }
         Some(Ok(report)) => {
             // For example, an unset variable makes a component keep its old arguments.
             let warnings = report.warnings.diagnostics.iter().map(|warning| format!("warning: {warning}\n"));

@@ -162,11 +162,11 @@ async fn build_response(api: &Api, search: &str) -> Response {
         .into_response()
 }
 
-/// Explains the target with this key in a pool.
-pub(crate) async fn by_key(api: &Api, pool: &str, key: u64) -> Option<Explanation> {
+/// Explains the target with this key in a pool. `id` chooses among the targets of the key.
+pub(crate) async fn by_key(api: &Api, pool: &str, key: u64, id: &str) -> Option<Explanation> {
     let pools = api.targets.pools();
-    let targets = &pools.iter().find(|candidate| candidate.pool == pool)?.known;
-    let stub = targets.of_key(ClaimKey(key)).first()?;
+    let stubs = pools.iter().find(|candidate| candidate.pool == pool)?.known.of_key(ClaimKey(key));
+    let stub = stubs.iter().find(|stub| super::listing::target_id(&stub.target()) == id).or(stubs.first())?;
     let target = stub.target();
 
     let (views, _) = query_views(api, &vec![(targets::claim_domain(pool, &target), key)]).await;

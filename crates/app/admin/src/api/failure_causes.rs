@@ -68,6 +68,12 @@ impl FailureCause {
         }
     }
 
+    /// Identifies this reason in a pool. It is equal for the reasons that [`extend`] merges.
+    pub fn id(&self, pool: &str) -> String {
+        let key = format!("{pool} {:?} {}", self.status, self.advice.as_ref().unwrap_or(&self.error));
+        format!("{:08x}", xxhash_rust::xxh3::xxh3_64(key.as_bytes()) as u32)
+    }
+
     /// Errors contain details such as sample counts, so those with the same remedy count as one reason.
     fn is_same(&self, other: &Self) -> bool {
         (&self.advice, self.status) == (&other.advice, other.status)

@@ -10,6 +10,7 @@ use model::Labels;
 use scrape::{Health, Target, TargetRegistry, TargetStatus, redact_labels};
 use serde::{Deserialize, Serialize};
 
+use crate::api::failure_causes::FailureCause;
 use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::api::targets;
 use crate::{Api, advice};
@@ -35,6 +36,10 @@ pub(crate) struct TargetFilter {
     pub key: String,
     /// The exact URL.
     pub url: String,
+    /// The [`target_id`], which distinguishes the targets of a key.
+    pub id: String,
+    /// The [IDs](FailureCause::id) of reasons for which targets are down.
+    pub causes: BTreeSet<String>,
     /// The number of rows to return.
     pub rows: usize,
     pub order: SortOrder,
@@ -114,6 +119,9 @@ impl JobHealth {
 pub(crate) struct TargetRow {
     pub pool: String,
     pub key: String,
+    /// Empty from a node of release 1.3.0.
+    #[serde(default)]
+    pub id: String,
     pub url: String,
     pub job: String,
     pub instance: String,
@@ -209,6 +217,10 @@ impl TargetListing {
                 || is_same_or_subcomponent(domain_without_rank(pool), &filter.pool))
             && matches(&filter.url, &target.url)
             && (filter.key.is_empty() || filter.key == format!("{:016x}", target.key))
+            && (filter.id.is_empty() || filter.id == target_id(target))
+            && (filter.causes.is_empty()
+                || status.health == Health::Down
+                    && filter.causes.contains(&FailureCause::of_target("", target, &status).id(pool)))
             && (filter.q.is_empty() || target_contains_all_words(target, &status.last_error, &filter.q));
         if !is_selected {
             return None;
@@ -278,6 +290,7 @@ impl MatchedTarget<'_> {
         TargetRow {
             pool: pool.to_owned(),
             key: format!("{:016x}", target.key),
+            id: target_id(target),
             url: target.url.to_string(),
             job: target.labels.get("job").unwrap_or_default().to_owned(),
             instance: labels.get("instance").unwrap_or_default().to_owned(),
@@ -295,6 +308,11 @@ impl MatchedTarget<'_> {
             whole: filter.is_whole.then(|| targets::local_target_json(pool, target)).into(),
         }
     }
+}
+
+/// Identifies a target within its pool by its labels.
+pub(crate) fn target_id(target: &Target) -> String {
+    format!("{:016x}", target.slot_target())
 }
 
 /// All labels but the job.
@@ -321,7 +339,7 @@ pub(crate) fn contains_all_words(text: &str, filter: &str) -> bool {
 /// Removes the target's address from an error, so that equal causes are grouped.
 pub(crate) fn cause(url: &str, error: &str) -> String {
     let authority = url.split_once("://").map_or(url, |(_, rest)| rest).split('/').next().unwrap_or_default();
-    error.replace(url, "…").replace(authority, "…").trim_start_matches("…: ").to_owned()
+    error.replace(url, "…").replace(authority, "…").replace("…: ", "")
 }
 
 #[cfg(test)]
@@ -338,7 +356,7 @@ mod tests {
         };
         assert_eq!(
             (error("h1"), error("h2")),
-            ("connect: …: refused".to_owned(), "connect: …: refused".to_owned())
+            ("connect: refused".to_owned(), "connect: refused".to_owned())
         );
     }
 

@@ -53,8 +53,8 @@ const FORWARDING_DATA: &[&[&str]] = &[COMPONENTS, RATES];
 const PAGES: [(&str, &[&[&str]]); 16] = [
     ("", &[COMPONENTS, PROBLEMS, RATES, FLOWS, DELIVERY, DEAD_LETTERS, HISTORY, NODES, OVERVIEW]),
     ("cardinality", &[SERIES]),
-    ("cluster", &[NODES, BALANCE]),
-    ("clustering", &[NODES, BALANCE]),
+    ("cluster", &[NODES, BALANCE, HISTORY]),
+    ("clustering", &[NODES, BALANCE, HISTORY]),
     (
         "component",
         &[COMPONENTS, COMPONENT_DETAILS, CONFIGURATION, LOG, PROBLEMS, TARGETS, DELIVERY, DEAD_LETTERS],

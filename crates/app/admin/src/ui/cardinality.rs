@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use model::MatchOperator;
 
-use super::page::{Column, Control, Field, Form, Inline, Line, Page, Part, Table, count, link, number, text};
+use super::page::{
+    Column, Control, Field, Form, Inline, Line, Page, Part, Snippet, Table, count, link, number, text,
+};
 use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
 use crate::api::cardinality::{self, DEFAULT_LIMIT, Error, LabelRow, Report, Row, Saving, Selection};
@@ -127,23 +129,34 @@ fn summary(report: &Report, is_complete: bool, request: &PageRequest) -> Part {
 }
 
 fn drop_section(saving: &Saving) -> Part {
-    let effect = format!("Dropping these series saves {}.", number(saving.saved_series));
-    Part::Section("Drop", vec![Part::Text(text(effect)), code("drop-rule", &saving.rule)])
+    if saving.saved_series == 0 {
+        return Part::Section(
+            "Drop",
+            vec![Part::Text(text("These series are not sent, so a rule saves nothing."))],
+        );
+    }
+
+    let caption = format!("Dropping these series saves {}.", number(saving.saved_series));
+    Part::Section(
+        "Drop",
+        vec![Part::Snippet(Snippet { id: "drop-rule", caption, text: saving.rule.clone() })],
+    )
 }
 
 fn aggregate_section(saving: &Saving) -> Part {
-    let effect = format!(
+    if saving.saved_series == 0 {
+        let effect = format!("Aggregating without {} saves nothing.", saving.without.join(", "));
+        return Part::Section("Aggregate", vec![Part::Text(text(effect))]);
+    }
+    let caption = format!(
         "Aggregating without {} saves {}{} series and leaves {}.",
         saving.without.join(", "),
         if saving.estimated { "about " } else { "" },
         number(saving.saved_series),
         number(saving.remaining_series),
     );
-    Part::Section("Aggregate", vec![Part::Text(text(effect)), code("aggregate-rule", &saving.rule)])
-}
-
-fn code(id: &'static str, rule: &str) -> Part {
-    Part::Code(id, rule.lines().map(text).collect())
+    let rule = Snippet { id: "aggregate-rule", caption, text: saving.rule.clone() };
+    Part::Section("Aggregate", vec![Part::Snippet(rule)])
 }
 
 /// Builds the tables, whose links narrow the selection.
@@ -241,7 +254,7 @@ fn form(request: &PageRequest) -> Form {
     let default_without =
         if request.get("label").is_empty() { "instance, pod" } else { "the selected label" };
     Form {
-        // The sections depend on the fields, and updating while typing cannot add a section.
+        // Each request scans all series, which is too much for every keystroke.
         action: Some("/cardinality"),
         button: "Show",
         fields: vec![

@@ -20,6 +20,8 @@ use crate::api::simulate;
 const LOAD_CHART_THRESHOLD: usize = 12;
 /// The number of listed moves. The JSON API has more.
 const MAX_LISTED_MOVES: usize = 20;
+/// The usual consequence of a lost node.
+pub(super) const TARGETS_MOVED: &str = "The remaining nodes scrape its targets.";
 
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let Some(cluster) = &api.cluster else {
@@ -34,7 +36,8 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let peers = cluster.peers();
     let mean = peers.iter().map(|peer| peer.load).sum::<u64>() as f64 / peers.len().max(1) as f64;
     let ((stats, warnings), (moves, _)) = tokio::join!(figures::cluster_wide(api), moves::cluster_wide(api));
-    let notes = Part::Notes(lost(api).into_iter().chain(partial_data_notes(warnings)).collect());
+    let notes =
+        Part::Notes(lost(api, TARGETS_MOVED).into_iter().chain(partial_data_notes(warnings)).collect());
     let mut parts = vec![summary(&peers, &stats, mean), notes];
     let search_field = Field {
         name: "q",
@@ -46,25 +49,19 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let load_note = "Load is the cost that is balanced across nodes: 1 per sample plus 100 per scrape.";
     let load_note = Part::Text(vec![Inline::Muted(load_note.to_owned())]);
     parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &stats, mean)), load_note]));
-    let moves_table = Part::Section("Recent moves", vec![Part::Table(moves_table(&moves))]);
-    parts.push(Part::Split([
-        vec![moves_table],
-        vec![Part::Section("Simulate scaling", simulation(cluster, &peers, request).await)],
+    parts.push(Part::Columns(vec![
+        super::history::membership_section(api),
+        Part::Section("Simulate scaling", simulation(cluster, &peers, request).await),
     ]));
+    parts.push(Part::Section("Recent moves", vec![Part::Table(moves_table(&moves))]));
     Page { title: count(peers.len(), "node"), parts }
 }
 
 /// Describes the nodes that disappeared within the last hour.
-pub(super) fn lost(api: &Api) -> Vec<String> {
+pub(super) fn lost(api: &Api, consequence: &str) -> Vec<String> {
     let lost = api.cluster.iter().flat_map(Cluster::lost_nodes);
-    lost.map(|lost| {
-        format!(
-            "{} was lost {} ago. The remaining nodes scrape its targets.",
-            lost.name,
-            format_duration(lost.ago)
-        )
-    })
-    .collect()
+    lost.map(|lost| format!("{} was lost {} ago. {consequence}", lost.name, format_duration(lost.ago)))
+        .collect()
 }
 
 fn summary(peers: &[Peer], stats: &BTreeMap<String, NodeStats>, mean: f64) -> Part {

@@ -41,7 +41,7 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
     let ((mut problems, warnings), targets_section, dead_letters) = tokio::join!(
         problems::cluster_wide(api),
         targets_section(api, id),
-        super::dead_letters::section(api, Some(id))
+        super::dead_letters::section(api, Some(id), request)
     );
     problems.retain(|problem| {
         problem

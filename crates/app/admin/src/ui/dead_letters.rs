@@ -2,8 +2,10 @@
 
 use std::cmp::Reverse;
 
+use component::is_same_or_subcomponent;
 use delivery::{DeadLetterGroup, DeadLetterSummary, EndpointId};
 
+use super::PageRequest;
 use super::page::{self, Column, Inline, Line, Part, Table, link, text};
 use crate::Api;
 use crate::api::dead_letters::{self, DeadLetterRequest};
@@ -11,10 +13,13 @@ use crate::api::dead_letters::{self, DeadLetterRequest};
 /// The number of listed groups. The API has all of them.
 const MAX_ROWS: usize = 20;
 
-/// Lists the dead letters of all components or of one, added up over the nodes, if there are any.
-pub(super) async fn section(api: &Api, component: Option<&str>) -> Option<Part> {
+/// Lists the dead letters of all components, or of one writer, added up over the nodes.
+pub(super) async fn section(api: &Api, component: Option<&str>, page: &PageRequest) -> Option<Part> {
     // Only writers are worth a request to the other nodes.
-    api.dead_letters.queues().iter().find(|(id, _)| component.is_none_or(|wanted| id.component == wanted))?;
+    if component.is_some_and(|wanted| api.dead_letters.queues().iter().all(|(id, _)| id.component != wanted))
+    {
+        return None;
+    }
 
     // The page already names the nodes that do not respond.
     let components = Vec::from_iter(component.map(str::to_owned));
@@ -26,30 +31,37 @@ pub(super) async fn section(api: &Api, component: Option<&str>) -> Option<Part> 
         let summary = DeadLetterSummary::merged(nodes.iter().map(|queue| &queue.groups));
         groups.extend(summary.groups().iter().map(|group| (&nodes[0].id, group.clone())));
     }
-    if groups.is_empty() {
-        return None;
-    }
     groups.sort_by_key(|(_, group)| Reverse(group.items));
 
+    // The default names of endpoints are hashes.
+    let endpoints = api.controller.endpoints();
+    let url = |id: &EndpointId| {
+        let mut own = endpoints.iter().filter(|(writer, _)| is_same_or_subcomponent(&id.component, writer));
+        own.find(|(_, report)| report.name == id.endpoint)
+            .map_or(id.endpoint.clone(), |(_, report)| report.url.clone())
+    };
+
     let items = queues.iter().map(|queue| queue.items).sum();
-    let advice = advice(items, queues.iter().map(|queue| queue.groups.items_in_retry()).sum());
+    let in_retry = queues.iter().map(|queue| queue.groups.items_in_retry()).sum();
+    let advice = (!groups.is_empty()).then(|| Part::Text(advice(items, in_retry, &page.origin)));
     let table = Table {
         id: "dead-letters",
         columns: vec![
             Column::text("Endpoint"),
+            Column::text("Component"),
             Column::text("Source"),
             Column::numeric("Items"),
             Column::text("Last rejected"),
             Column::text("Reason"),
         ],
-        rows: groups.iter().take(MAX_ROWS).map(|(id, group)| row(id, group)).collect(),
-        empty: Line::new(),
+        rows: groups.iter().take(MAX_ROWS).map(|(id, group)| row(url(id), &id.component, group)).collect(),
+        empty: text("No rejected items wait for a replay."),
     };
-    Some(Part::Section("Dead letters", vec![Part::Text(advice), Part::Table(table)]))
+    Some(Part::Section("Dead letters", advice.into_iter().chain([Part::Table(table)]).collect()))
 }
 
 /// Distinguishes the items that need a replay from those that the endpoints still retry.
-fn advice(items: u64, in_retry: u64) -> Line {
+fn advice(items: u64, in_retry: u64, server: &str) -> Line {
     let mut advice = Line::new();
 
     if in_retry > 0 {
@@ -60,7 +72,7 @@ fn advice(items: u64, in_retry: u64) -> Line {
         let items = page::count((items - in_retry) as usize, "rejected item");
         advice.extend([
             Inline::Text(format!("{items} can be sent again. Correct the receiver, then run ")),
-            Inline::Code("collector queue replay".to_owned()),
+            Inline::Code(format!("collector queue replay --server '{server}'")),
             Inline::Text(". ".to_owned()),
         ]);
     }
@@ -69,12 +81,13 @@ fn advice(items: u64, in_retry: u64) -> Line {
     advice
 }
 
-fn row(id: &EndpointId, group: &DeadLetterGroup) -> Vec<Line> {
+fn row(url: String, component: &str, group: &DeadLetterGroup) -> Vec<Line> {
     let mut source = vec![Inline::Code(group.source.clone())];
     source.extend(group.tenant.as_ref().map(|tenant| Inline::Muted(format!(" tenant {tenant}"))));
 
     vec![
-        vec![page::component(&id.component), Inline::Muted(format!(" {}", id.endpoint))],
+        vec![Inline::Code(url)],
+        vec![page::component(component)],
         source,
         text(page::number(group.items)),
         Vec::from_iter(page::time_from_millis(group.last_rejected_ms).map(Inline::Time)),

@@ -37,7 +37,7 @@ pub(super) fn page(api: &Api, id: &str, request: &PageRequest) -> Option<Page> {
         // These components report received and sent items separately, so changes are unknown.
         let form = filter(request, !component.name.starts_with("otelcol."));
         (
-            paragraph("Shows up to 20 items per second, and up to 20 dropped ones, newest first."),
+            paragraph("Shows a sample of the matching items on all nodes, newest first."),
             vec![Part::Form(form), stream],
         )
     };
@@ -124,10 +124,11 @@ pub(super) fn stream(api: &Api, id: &str, request: &PageRequest, as_html: bool) 
         components.iter().any(|info| info.id == id && InputKind::of_component(&info.name).is_some());
     let playground = is_relabel.then(|| format!("{}{}", request.base, super::playground::location(id, "")));
 
+    let has_peers = api.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
     let events = messages.map(move |message| {
         Ok::<_, Infallible>(match message {
             DebugMessage::Item { event, .. } => {
-                Event::default().event("row").data(row(&event, playground.as_deref()))
+                Event::default().event("row").data(row(&event, playground.as_deref(), has_peers))
             }
             DebugMessage::Warning(warning) => {
                 Event::default().event("warning").data(warning.replace(['\r', '\n'], " "))
@@ -149,7 +150,7 @@ fn format_item(item: &model::Item) -> String {
 }
 
 /// Renders an expandable row. `playground` is the path of the component's playground, if it has one.
-fn row(event: &DebugEvent, playground: Option<&str>) -> String {
+fn row(event: &DebugEvent, playground: Option<&str>, names_node: bool) -> String {
     let (time, outcome) = (timestamp(event.at), watch::outcome(&event.observation));
     let class = match outcome {
         "dropped" => "t-warning",
@@ -161,9 +162,10 @@ fn row(event: &DebugEvent, playground: Option<&str>) -> String {
     let summary_text = input.or(outputs.clone().next()).map(format_item).unwrap_or_default();
     let mut out = format!(
         "<details><summary><span class=\"soft\"><time datetime=\"{time}\">{}</time></span><span class=\"{class}\">{outcome}</span>\
-         <span>{}</span></summary><ol class=\"steps\">",
+         <span>{}</span><span class=\"soft\">{}</span></summary><ol class=\"steps\">",
         time.get(11..19).unwrap_or_default(),
         Escaped(&summary_text),
+        Escaped(if names_node { &event.node } else { "" }),
     );
     event.steps.iter().for_each(|step| write_step(step, &mut out));
     if let Some(dropped_by) = &event.observation.dropped_by {

@@ -14,6 +14,8 @@ use crate::api::problems::{self, Problem};
 const MAX_FINDINGS: usize = 20;
 /// The maximum number of components, and of nodes, that are listed for a finding.
 const MAX_SUBJECTS: usize = 5;
+/// The number of jobs whose targets a link selects. Proxies commonly reject requests above 8 KiB.
+const MAX_LINKED_CAUSES: usize = 500;
 
 /// Returns the numbers of problems and of warnings on this node.
 pub(super) fn local_counts(api: &Api) -> (usize, usize) {
@@ -78,10 +80,12 @@ pub(super) fn component_links(ids: &[String], to_link: impl Fn(&String) -> Inlin
 fn details_link(finding: &Finding) -> Option<Inline> {
     match (finding.kind, finding.components.as_slice()) {
         (FindingKind::DifferentConfigurations, _) => Some(link("/config", "Compare the nodes")),
-        (FindingKind::Targets, components) => {
-            let pool = if let [only] = components { only.as_str() } else { "" };
-            Some(link(query("/targets", [("pool", pool), ("health", "down")]), "Show down targets"))
+        (FindingKind::Targets, _) => {
+            let causes = finding.cause_ids[..finding.cause_ids.len().min(MAX_LINKED_CAUSES)].join(".");
+            Some(link(query("/targets", [("health", "down"), ("cause", &causes)]), "Show these targets"))
         }
+        (FindingKind::DeadLetters, _) => Some(link("/#section-dead-letters", "Show the dead letters")),
+        (FindingKind::Loss, _) => Some(link("/history", "Show the history")),
         (FindingKind::DeadEnd, [id, ..]) => {
             let (name, _label) = id.rsplit('/').next()?.rsplit_once('.')?;
             InputKind::of_component(name).map(|_| link(playground::location(id, ""), "Try other rules"))
@@ -94,8 +98,7 @@ fn details_link(finding: &Finding) -> Option<Inline> {
 mod tests {
     use super::*;
     use crate::testing::TestNode;
-    use crate::ui::page::Page;
-    use crate::ui::{frame, html};
+    use crate::ui::html;
 
     #[tokio::test]
     async fn warnings_are_folded_and_their_markup_stays_text() {
@@ -110,12 +113,12 @@ mod tests {
             impact: String::new(),
             advice: None,
             since_ms: None,
+            cause_ids: Vec::new(),
         };
 
-        let page = Page { title: String::new(), parts: vec![warning_list(&node.api, &[warning])] };
-        let html = html::render(&page, &frame(&node.api, "", "/", String::new()));
+        let html = html::render(&[warning_list(&node.api, &[warning])], "");
 
-        assert!(html.contains("<details id=\"warnings\" data-live><summary>"), "{html}");
+        assert!(html.contains("<details id=\"warnings\"><summary>"), "{html}");
         assert!(html.contains("&lt;img&gt;") && !html.contains("<img>"), "{html}");
     }
 }

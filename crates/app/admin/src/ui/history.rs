@@ -8,14 +8,14 @@ use crate::Api;
 use crate::api::history;
 use crate::timeline::{Event, Timeline};
 
-/// The number of events on the overview.
+/// The number of events in a section of another page.
 const OVERVIEW_EVENTS: usize = 10;
 
 pub(super) async fn page(api: &Api) -> Page {
     let (timeline, warnings) = history::cluster_wide(api).await;
     let title = format!("{} in the last day", count(timeline.events.len(), "event"));
     let mut completeness = vec![Inline::Text("Complete since ".to_owned()), time(timeline.complete_since_ms)];
-    completeness.extend(text(". A node's events are lost when it stops."));
+    completeness.extend(text(". A node that crashes loses its events."));
 
     let parts = vec![
         Part::Summary { title, details: vec![completeness] },
@@ -33,13 +33,18 @@ pub(super) async fn section(api: &Api) -> Part {
     // Old error messages beside the current ones would be mistaken for them.
     timeline.events.iter_mut().for_each(|event| event.detail.clear());
 
-    let line = vec![
+    let completeness = vec![
+        Inline::Muted("Complete since ".to_owned()),
         time(timeline.complete_since_ms),
         Inline::Text(" · ".to_owned()),
         link("/history", "Show all events and their errors"),
     ];
-    let completeness = Part::List("completeness", vec![("Complete since".to_owned(), line)]);
-    Part::Section("Last 24 hours", vec![table(timeline), completeness])
+    Part::Section("Last 24 hours", vec![table(timeline), Part::Text(completeness)])
+}
+
+/// Returns the section of the clustering page.
+pub(super) fn membership_section(api: &Api) -> Part {
+    Part::Section("Joins and leaves", vec![table(&api.history.membership(OVERVIEW_EVENTS))])
 }
 
 fn time(ms: u64) -> Inline {

@@ -1,17 +1,15 @@
-//! Streams live updates to open pages. No work is done without viewers.
+//! Streams the renders of an open page, which its script merges. No work is done without viewers.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
-use futures_util::StreamExt as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
+use xxhash_rust::xxh3::xxh3_64;
 
-use super::{Page, PageRequest, frame, graph, html, not_found_page, page};
+use super::{PageRequest, findings, frame, page};
 use crate::{Api, run_on_data_runtime};
 
 /// The maximum number of open streams. Browsers retry automatically.
@@ -23,6 +21,8 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const TIME_BUDGET_DIVISOR: u32 = 20;
 /// The maximum update interval.
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
+/// The update interval of [a costly page](PageRequest::is_costly) while [`NodeState`] stays the same.
+const COSTLY_INTERVAL: Duration = Duration::from_secs(30);
 /// The timeout for peer requests during an update.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The heartbeat interval. The script treats three intervals of silence as a lost connection.
@@ -33,73 +33,95 @@ pub(super) fn heartbeat() -> KeepAlive {
     KeepAlive::new().interval(HEARTBEAT_INTERVAL).event(Event::default().event("beat").data("."))
 }
 
+/// What is cheap to read, and likely to change any page.
+#[derive(Clone, Copy, PartialEq)]
+struct NodeState {
+    loads: u64,
+    nodes: usize,
+    problem_counts: (usize, usize),
+}
+
+impl NodeState {
+    fn read(api: &Api) -> Self {
+        let loads = api.controller.loads().borrow().attempts;
+        let nodes = api.cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
+
+        Self { loads, nodes, problem_counts: findings::local_counts(api) }
+    }
+}
+
 struct Viewer {
     api: Api,
-    base: Arc<str>,
     request: PageRequest,
-    /// Each region as it was sent last.
-    last_sent: HashMap<&'static str, String>,
-    /// The graph's figures as they were sent last.
-    rates: String,
+    /// The hash of the last render that was sent.
+    last_sent: u64,
+    /// When a costly page was last rendered, and the state at that time.
+    last_costly: Option<(Instant, NodeState)>,
     interval: Duration,
     _permit: SemaphorePermit<'static>,
 }
 
-/// Sends the regions of a page whenever they have changed.
-pub(super) fn stream(api: Api, base: Arc<str>, request: PageRequest) -> Response {
+/// Sends a page whenever it has changed.
+pub(super) fn stream(api: Api, request: PageRequest) -> Response {
     let Ok(permit) = VIEWERS.try_acquire() else {
         return (StatusCode::SERVICE_UNAVAILABLE, "Too many pages are open.\n").into_response();
     };
-    let viewer = Viewer {
-        api,
-        base,
-        request,
-        last_sent: HashMap::new(),
-        rates: String::new(),
-        // Update immediately: the page may predate a suspend, or lack late peer responses.
-        interval: Duration::ZERO,
-        _permit: permit,
-    };
+
+    // Update immediately: the page may predate a suspend, or lack late peer responses.
+    let interval = Duration::ZERO;
+    let viewer = Viewer { api, request, last_sent: 0, last_costly: None, interval, _permit: permit };
+
     let events = futures_util::stream::unfold(viewer, async |mut viewer| {
-        tokio::time::sleep(viewer.interval).await;
-        Some((viewer.changes().await?, viewer))
+        loop {
+            tokio::time::sleep(viewer.interval).await;
+            if viewer.api.phase.is_leaving() {
+                return None;
+            }
+
+            let data = viewer.api.data_runtime.clone();
+            let event;
+            (event, viewer) = run_on_data_runtime(&data, async { (viewer.update().await, viewer) }).await?;
+            if let Some(event) = event {
+                return Some((Ok::<_, Infallible>(event), viewer));
+            }
+        }
     });
-    let events =
-        events.flat_map(|events| futures_util::stream::iter(events.into_iter().map(Ok::<_, Infallible>)));
     Sse::new(events).keep_alive(heartbeat()).into_response()
 }
 
 impl Viewer {
-    /// Returns events for the changed regions, or `None` to end the stream.
-    async fn changes(&mut self) -> Option<Vec<Event>> {
-        if self.api.phase.is_leaving() {
-            return None;
-        }
+    /// Returns the page if it has changed, and sets the next interval.
+    async fn update(&mut self) -> Option<Event> {
         let started = Instant::now();
-        let (api, base, request) = (self.api.clone(), self.base.clone(), self.request.clone());
-        let regions = async move {
-            let page = if request.has_live_content() {
-                page(&api, &request, PEER_TIMEOUT).await.unwrap_or_else(not_found_page)
-            } else {
-                Page::default()
-            };
-            let rates = (request.path == "/graph").then(|| graph::live_updates(&api));
-            (html::regions(&page, &frame(&api, &base, &request.path, String::new())), rates)
+        let html = if self.is_due(started) {
+            let (_, page) = page(&self.api, &self.request, PEER_TIMEOUT).await;
+            Some(frame::render(&self.api, &self.request, &page))
+        } else {
+            None
         };
-        let (regions, rates) = run_on_data_runtime(&self.api.data_runtime, regions).await?;
+
         let viewers = (MAX_VIEWERS - VIEWERS.available_permits()) as u32;
         self.interval = (started.elapsed() * TIME_BUDGET_DIVISOR * viewers).clamp(MIN_INTERVAL, MAX_INTERVAL);
-        let mut events = Vec::new();
-        for (id, html) in regions {
-            if self.last_sent.get(id) != Some(&html) {
-                events.push(Event::default().event("region").data(&html));
-                self.last_sent.insert(id, html);
-            }
+
+        let html = html?;
+        let hash = xxh3_64(html.as_bytes());
+        (std::mem::replace(&mut self.last_sent, hash) != hash)
+            .then(|| Event::default().event("page").data(html))
+    }
+
+    fn is_due(&mut self, now: Instant) -> bool {
+        if !self.request.is_costly() {
+            return true;
         }
-        if let Some(rates) = rates.filter(|rates| *rates != self.rates) {
-            events.push(Event::default().event("rate").data(&rates));
-            self.rates = rates;
+
+        // The viewer has just loaded the page.
+        let state = NodeState::read(&self.api);
+        let (rendered_at, previous) = *self.last_costly.get_or_insert((now, state));
+
+        let is_due = state != previous || now - rendered_at >= COSTLY_INTERVAL;
+        if is_due {
+            self.last_costly = Some((now, state));
         }
-        Some(events)
+        is_due
     }
 }

@@ -46,6 +46,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
 
     let parts = vec![
         Part::Summary { title: title(&listing, request), details: details(api, &listing, request) },
+        Part::Notes(super::cluster::lost(api, "The logs that only it could read are not listed.")),
         Part::Notes(notes(&listing, &missing)),
         Part::Form(form(api, request)),
         Part::Table(table),

@@ -11,6 +11,7 @@ mod dead_letters;
 mod debug;
 mod explain;
 mod findings;
+mod frame;
 mod graph;
 mod history;
 mod html;
@@ -22,6 +23,7 @@ mod page;
 mod playground;
 mod prose;
 mod reference;
+pub(super) mod reload;
 mod resources;
 mod response;
 mod signals;
@@ -48,21 +50,23 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get, post};
 
-use crate::VERSION;
 use crate::access::{Caller, request_host};
 use crate::{Api, respond_on_data_runtime};
-use html::PageFrame;
 pub(super) use overview::capitalize;
-use page::{Inline, Line, Page, Part, link};
+use page::{Inline, Page, Part, link};
 pub(super) use page::{count, format_duration, number};
-pub use text::is_display_control;
 pub(super) use value::as_json as value_as_json;
 
 /// The content security policy: no external resources and no inline scripts.
 const CSP: &str = "default-src 'none'; style-src 'self'; script-src 'self'; connect-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
-const STYLE: &str = include_str!("ui.css");
-const SCRIPT: &str = include_str!("ui.js");
+const STYLE: &str = include_str!("assets/ui.css");
+const SCRIPT: &str = concat!(
+    include_str!("assets/idiomorph/idiomorph.min.js"),
+    "\n",
+    include_str!("assets/ui.js"),
+    include_str!("assets/graph.js")
+);
 /// The timeout for peer requests of HTML pages, which get late responses through their streams. Text pages
 /// have no stream and use the API's timeout, except for the overview, which probes request.
 const PAGE_PEER_TIMEOUT: Duration = Duration::from_millis(150);
@@ -81,8 +85,10 @@ struct PageRequest {
     /// The path below the prefix.
     path: String,
     query: Vec<(String, String)>,
-    /// The host that the request was sent to.
-    host: String,
+    /// The scheme and host that the request was sent to, safe to paste into a shell.
+    origin: String,
+    /// The command that fetches the page as text, or empty.
+    curl_command: String,
     caller: Caller,
 }
 
@@ -93,18 +99,30 @@ impl PageRequest {
             base: base.to_owned(),
             path: format!("/{}", path.trim_matches('/')),
             query: parse_parameters(uri.query().unwrap_or_default().as_bytes()),
-            host: String::new(),
+            origin: String::new(),
+            curl_command: String::new(),
             caller: Caller::default(),
         }
     }
 
-    /// Whether the page's content updates live. An update would overwrite the result of an edit in the
-    /// playground, and would mask and compare whole configurations every second. A diagnosis may scrape,
-    /// and the list of log sources reads the debug information of every source.
-    fn has_live_content(&self) -> bool {
-        !self.path.starts_with("/relabel/")
-            && !["/config", "/explain", "/logs"].contains(&self.path.as_str())
-            && self.get("show") != "metrics"
+    /// Adds the host that the request was sent to.
+    fn at_host(self, uri: &Uri, host: &str) -> Self {
+        let is_safe = |char: char| char.is_ascii_alphanumeric() || ".:_-[]".contains(char);
+        let host = if host.chars().all(is_safe) { host } else { "127.0.0.1:12345" };
+        let origin = format!("{}://{host}", uri.scheme_str().unwrap_or("http"));
+        let path = uri.path_and_query().map_or("/", |path| path.as_str()).replace('\'', "%27");
+
+        Self { curl_command: format!("curl '{origin}{path}'"), origin, ..self }
+    }
+
+    /// Whether rendering the page may scrape a target or take seconds of CPU time.
+    fn is_costly(&self) -> bool {
+        self.path.starts_with("/relabel/") || self.path == "/explain" || self.get("show") == "metrics"
+    }
+
+    /// Whether other nodes may need seconds to respond.
+    fn has_slow_peer_requests(&self) -> bool {
+        self.is_costly() || ["/config", "/logs"].contains(&self.path.as_str())
     }
 
     /// A value of the query; empty if it has none.
@@ -223,8 +241,8 @@ async fn serve_page(
     headers: HeaderMap,
     form: Bytes,
 ) -> Response {
-    let host = request_host(&headers, &uri).to_owned();
-    let mut request = PageRequest { host, caller, ..PageRequest::new(&uri, &base) };
+    let request = PageRequest { caller, ..PageRequest::new(&uri, &base) };
+    let mut request = request.at_host(&uri, request_host(&headers, &uri));
     if !form.is_empty() {
         request.query = parse_parameters(&form);
     }
@@ -232,66 +250,52 @@ async fn serve_page(
     if let Some(to) = redirect_target(&request.path) {
         return (StatusCode::FOUND, [(LOCATION, format!("{base}{to}"))]).into_response();
     }
-    let header =
-        |name| headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default().to_owned();
-    let accept = header(ACCEPT);
-    let is_live = accept.contains("text/event-stream");
-    let debug_id = request.path.strip_prefix("/debug/").filter(|_| !accept.contains("text/html"));
-    if let Some(id) = debug_id {
+    let accept = headers.get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    let (is_html, is_live) = (accept.contains("text/html"), accept.contains("text/event-stream"));
+
+    let wants_items = if is_live { !request.get("rows").is_empty() } else { !is_html };
+    if let Some(id) = request.path.strip_prefix("/debug/").filter(|_| wants_items) {
         return debug::stream(&api, id, &request, is_live);
     }
     if is_live {
-        return live::stream(api, base, request);
+        return live::stream(api, request);
     }
-    let (data, request_headers) = (api.data_runtime.clone(), headers);
+
+    let data = api.data_runtime.clone();
     let response = async move {
-        let peer_timeout =
-            if accept.contains("text/html") && request.has_live_content() || request.path == "/" {
-                PAGE_PEER_TIMEOUT
-            } else {
-                api.peer_timeout
-            };
-        let (status, page) = match page(&api, &request, peer_timeout).await {
-            Some(page) => (StatusCode::OK, page),
-            None => (StatusCode::NOT_FOUND, not_found_page()),
-        };
-        let (kind, body) = if accept.contains("text/html") {
-            let curl_command = curl_command(&uri, &request.host);
-            (
-                "text/html; charset=utf-8",
-                html::render(&page, &frame(&api, &base, &request.path, curl_command)),
-            )
+        let peer_timeout = if is_html || request.path == "/" { PAGE_PEER_TIMEOUT } else { api.peer_timeout };
+        let (status, page) = page(&api, &request, peer_timeout).await;
+
+        if is_html {
+            respond(status, "text/html; charset=utf-8", frame::render(&api, &request, &page), &headers)
         } else {
-            ("text/plain; charset=utf-8", text::render(&page))
-        };
-        let headers = [
-            (CONTENT_TYPE, kind),
-            (CONTENT_SECURITY_POLICY, CSP),
-            (X_CONTENT_TYPE_OPTIONS, "nosniff"),
-            (CACHE_CONTROL, "no-store"),
-            (VARY, "Accept, Accept-Encoding"),
-        ];
-        let (encoding, body) = compression::compress(body, &request_headers);
-        (status, headers, encoding, body).into_response()
+            respond(status, "text/plain; charset=utf-8", text::render(&page), &headers)
+        }
     };
     respond_on_data_runtime(&data, response).await
 }
 
-/// Returns a `curl` command for the page's text form, safe to paste into a shell.
-fn curl_command(uri: &Uri, host: &str) -> String {
-    let is_safe = |char: char| char.is_ascii_alphanumeric() || ".:_-[]".contains(char);
-    let host = if host.chars().all(is_safe) { host } else { "127.0.0.1:12345" };
-    let path = uri.path_and_query().map_or("/", |path| path.as_str()).replace('\'', "%27");
-    format!("curl '{}://{host}{path}'", uri.scheme_str().unwrap_or("http"))
+/// Compresses a rendered page, and adds its headers.
+fn respond(status: StatusCode, kind: &'static str, body: String, request_headers: &HeaderMap) -> Response {
+    let headers = [
+        (CONTENT_TYPE, kind),
+        (CONTENT_SECURITY_POLICY, CSP),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (CACHE_CONTROL, "no-store"),
+        (VARY, "Accept, Accept-Encoding"),
+    ];
+    let (encoding, body) = compression::compress(body, request_headers);
+    (status, headers, encoding, body).into_response()
 }
 
 /// Builds the page for a path.
 ///
-/// `peer_timeout` is the timeout for peer requests.
-async fn page(api: &Api, request: &PageRequest, peer_timeout: Duration) -> Option<Page> {
+/// `peer_timeout` is the timeout for peer requests, unless those of the page are slow.
+async fn page(api: &Api, request: &PageRequest, peer_timeout: Duration) -> (StatusCode, Page) {
+    let peer_timeout = if request.has_slow_peer_requests() { api.peer_timeout } else { peer_timeout };
     let api = &Api { peer_timeout, ..api.clone() };
     let (first, rest) = request.path[1..].split_once('/').unwrap_or((&request.path[1..], ""));
-    let mut page = match (first, rest) {
+    let page = match (first, rest) {
         ("", _) => Some(overview::page(api, request).await),
         ("component", id) => component::page(api, id, request).await,
         ("targets", "") => Some(targets::page(api, request).await),
@@ -307,14 +311,16 @@ async fn page(api: &Api, request: &PageRequest, peer_timeout: Duration) -> Optio
         ("relabel", id) => playground::page(api, id, request).await,
         ("reference", name) => reference::page(api, name, request),
         _ => None,
-    }?;
+    };
+
+    let Some(mut page) = page else { return (StatusCode::NOT_FOUND, not_found_page()) };
     truncation::truncate_parts(&mut page.parts);
-    Some(page)
+    (StatusCode::OK, page)
 }
 
 /// The page for a missing or removed resource.
 fn not_found_page() -> Page {
-    let explanation = "The configuration may have changed, or the target may no longer exist. ";
+    let explanation = "The component may have been removed, or the target may no longer exist. ";
     let details = vec![vec![Inline::Text(explanation.to_owned()), link("/", "Back to the overview")]];
     let summary = Part::Summary { title: "Page not found".to_owned(), details };
     Page { title: "Not found".to_owned(), parts: vec![summary] }
@@ -326,28 +332,6 @@ fn partial_data_notes(missing: impl IntoIterator<Item = impl std::fmt::Display>)
         .into_iter()
         .map(|node| format!("{node}. Lists and totals on this page exclude this node."))
         .collect()
-}
-
-fn frame<'a>(api: &'a Api, base: &'a str, path: &'a str, curl_command: String) -> PageFrame<'a> {
-    let cluster = api.cluster.as_ref().map(::cluster::Cluster::name).filter(|name| !name.is_empty());
-    let location = cluster.map(|name| format!(" in {name}")).unwrap_or_default();
-    let mut footer: Vec<Line> =
-        vec![page::text(format!("{}{location}", api.name)), page::text(format!("Version {VERSION}"))];
-    if let Some(hash) = api.controller.config_hash() {
-        let hash =
-            Inline::Link { to: "/config".to_owned(), text: hash.chars().take(8).collect(), is_code: true };
-        footer.push(vec![Inline::Text("Configuration ".to_owned()), hash]);
-    }
-    footer.push(vec![link("/metrics", "Metrics")]);
-    PageFrame {
-        base,
-        path,
-        name: &api.name,
-        footer,
-        command: curl_command,
-        problem_counts: findings::local_counts(api),
-        assets: &ASSETS,
-    }
 }
 
 #[cfg(test)]
@@ -383,14 +367,17 @@ mod tests {
 
     #[test]
     fn curl_command_is_shell_safe() {
-        let render = |uri: &str, host: &str| curl_command(&uri.parse().unwrap(), host);
+        let render = |uri: &str, host: &str| {
+            let uri = uri.parse().unwrap();
+            PageRequest::new(&uri, "").at_host(&uri, host).curl_command
+        };
         assert_eq!(render("/targets?q=a'b", "h:1"), "curl 'http://h:1/targets?q=a%27b'");
         assert_eq!(render("https://h:1/", "h:1"), "curl 'https://h:1/'");
         assert_eq!(render("/", "a';id;'"), "curl 'http://127.0.0.1:12345/'");
     }
 
-    #[test]
-    fn untrusted_text_is_escaped() {
+    #[tokio::test]
+    async fn untrusted_text_is_escaped() {
         let untrusted = "<script>alert('x')</script>\u{1b}[2J\nline";
         let table = page::Table {
             id: "t",
@@ -400,16 +387,9 @@ mod tests {
         };
         let response = Part::Summary { title: untrusted.to_owned(), details: Vec::new() };
         let page = Page { title: untrusted.to_owned(), parts: vec![response, Part::Table(table)] };
-        let frame = PageFrame {
-            base: "/x",
-            path: "/",
-            name: untrusted,
-            footer: vec![page::text(untrusted)],
-            command: untrusted.to_owned(),
-            problem_counts: (1, 0),
-            assets: "0",
-        };
-        let html = html::render(&page, &frame);
+        let api = Api { name: untrusted.into(), ..crate::testing::TestNode::start("").await.api };
+        let request = PageRequest::new(&"/x".parse().unwrap(), "/x");
+        let html = frame::render(&api, &PageRequest { curl_command: untrusted.to_owned(), ..request }, &page);
         assert!(!html.contains("<script>") && html.contains("&lt;script&gt;alert(&#x27;x&#x27;)"), "{html}");
         assert!(
             html.contains("<td class=\"n\" data-l=\"count\">7") && html.contains("href=\"/x/targets\""),

@@ -23,7 +23,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let components = api.controller.components();
     let (overview, dead_letters, history) = tokio::join!(
         overview::cluster_wide(api),
-        super::dead_letters::section(api, None),
+        super::dead_letters::section(api, None, request),
         super::history::section(api)
     );
     let without_effect = [api.controller.lints(), api.controller.notices()].concat();
@@ -41,11 +41,18 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
 
     let mut left = vec![
         Part::Summary { title: overview.headline.clone(), details },
-        Part::Notes(partial_data_notes(unreachable).into_iter().chain(super::cluster::lost(api)).collect()),
-        Part::Table(signals::table(&overview.signals)),
-        Part::Text(signals::periods()),
+        Part::Notes(
+            partial_data_notes(unreachable)
+                .into_iter()
+                .chain(super::cluster::lost(api, super::cluster::TARGETS_MOVED))
+                .collect(),
+        ),
         findings::problem_list(api, &overview.problems),
         findings::warning_list(api, &overview.warnings),
+        Part::Section(
+            "Signals",
+            vec![Part::Table(signals::table(&overview.signals)), Part::Text(signals::periods())],
+        ),
         Part::Section(titles[0], vec![Part::Table(endpoints(api, None))]),
     ];
     left.extend(dead_letters);

@@ -87,13 +87,15 @@ pub struct Page {
     pub parts: Vec<Part>,
 }
 
-/// A part of a page. Parts with an ID update live.
+/// A part of a page.
 #[derive(Debug)]
 pub enum Part {
     /// The page's headline and supporting lines.
     Summary { title: String, details: Vec<Line> },
     /// Caveats about the page's data, often empty.
     Notes(Vec<String>),
+    /// The result of an action, with its preformatted messages.
+    Outcome { state: State, title: String, output: String },
     /// Pagination links.
     Pages(Line),
     /// Problems, most severe first, and the number of omitted ones.

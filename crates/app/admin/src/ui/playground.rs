@@ -30,7 +30,11 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
         Ok(report) => report_parts(id, experiment, &report),
         Err(Rejection::UnknownComponent) => return None,
         Err(Rejection::Busy) => {
-            vec![Part::Summary { title: Rejection::BUSY.to_owned(), details: Vec::new() }]
+            let summary = Part::Summary { title: Rejection::BUSY.to_owned(), details: Vec::new() };
+            // The user may be typing.
+            let form = experiment.rules.take().map(|rules| editor(experiment, rules, true));
+            let edit = form.map(|form| Part::Section("Edit", vec![Part::Form(form)]));
+            vec![summary, Part::Columns(Vec::from_iter(edit))]
         }
     };
     Some(Page { title: TITLE.to_owned(), parts })
@@ -64,7 +68,6 @@ fn component_list(api: &Api) -> Page {
     Page { title: TITLE.to_owned(), parts: vec![summary, Part::Table(table)] }
 }
 
-/// Every part is always present, because the script can only replace existing parts.
 fn report_parts(id: &str, experiment: Experiment, report: &Report) -> Vec<Part> {
     let example = report.example.as_ref();
     let output = example.and_then(|example| match &example.outcome {
@@ -91,7 +94,10 @@ fn report_parts(id: &str, experiment: Experiment, report: &Report) -> Vec<Part> 
     vec![
         summary(id, report),
         Part::Columns(vec![
-            Part::Section("Edit", vec![Part::Form(editor(experiment, report))]),
+            Part::Section(
+                "Edit",
+                vec![Part::Form(editor(experiment, report.text.clone(), report.kind != InputKind::Streams))],
+            ),
             Part::Section("Effect", effect),
         ]),
         Part::Section(
@@ -147,9 +153,8 @@ const fn missing_input(kind: InputKind) -> &'static str {
     }
 }
 
-fn editor(experiment: Experiment, report: &Report) -> Form {
+fn editor(experiment: Experiment, rules: String, has_search: bool) -> Form {
     let Experiment { labels, q, example, .. } = experiment;
-    let rules = report.text.clone();
 
     let mut fields = vec![
         Field { name: "rules", label: "Rules", value: rules, control: Control::TextArea { rows: 18 } },
@@ -161,14 +166,14 @@ fn editor(experiment: Experiment, report: &Report) -> Form {
         },
         Field {
             name: "labels",
-            label: "Use these labels as the example, one name=value per line",
+            label: "Use these labels as the example: one name=value per line, or {a=\"b\", c=\"d\"}",
             value: labels,
             control: Control::TextArea { rows: 3 },
         },
         Field { name: "example", label: "", value: example, control: Control::Hidden },
         Field { name: EDITED, label: "", value: "1".to_owned(), control: Control::Hidden },
     ];
-    if report.kind == InputKind::Streams {
+    if !has_search {
         fields.retain(|field| field.name != "q");
     }
 
@@ -296,6 +301,10 @@ fn snippets(id: &str, report: &Report) -> Vec<Part> {
         None => Snippet { id: "paste", caption: "Fix the errors first.".to_owned(), text: String::new() },
     };
 
+    let warning = report
+        .has_masked_secrets
+        .then(|| "A secret in the running rules is masked as xxxxx. Restore it after you paste.".to_owned());
+
     let case = report.test.as_ref().map(|test| test.case.clone());
     let config = report.test.as_ref().and_then(|test| test.config.clone());
     let caption = match (&case, &config) {
@@ -313,7 +322,7 @@ fn snippets(id: &str, report: &Report) -> Vec<Part> {
     };
 
     vec![
-        Part::Section("Text to paste", vec![Part::Snippet(rules)]),
+        Part::Section("Text to paste", vec![Part::Notes(Vec::from_iter(warning)), Part::Snippet(rules)]),
         Part::Section(
             "Test case",
             vec![

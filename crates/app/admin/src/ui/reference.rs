@@ -21,8 +21,7 @@ pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page>
         return Some(index(api, request));
     }
 
-    let component = api.registrations.iter().find(|component| component.name == name)?;
-    let arguments = (component.arguments)();
+    let (_, arguments) = schemas(api).into_iter().find(|(known, _)| *known == name)?;
     if !request.get("block").is_empty() {
         return block(name, arguments, request);
     }
@@ -40,17 +39,27 @@ pub(super) fn page(api: &Api, name: &str, request: &PageRequest) -> Option<Page>
     }
     let mut parts = vec![Part::Summary { title: name.to_owned(), details }];
     parts.extend(schema_sections(arguments, request));
-    if let Some(table) = attributes((component.exports)(), "exports") {
+    let component = api.registrations.iter().find(|component| component.name == name);
+    if let Some(table) = component.and_then(|component| attributes((component.exports)(), "exports")) {
         parts.push(Part::Section("Exports", vec![table]));
     }
-    let page = format!(
-        "https://grafana.com/docs/alloy/latest/reference/components/{}/{name}/",
-        name.split('.').next()?
-    );
+    let directory = match name.split_once('.') {
+        None | Some(("import", _)) => "config-blocks".to_owned(),
+        Some((family, _)) => format!("components/{family}"),
+    };
+    let page = format!("https://grafana.com/docs/alloy/latest/reference/{directory}/{name}/");
     if !ADDITIONAL_COMPONENTS.contains(&name) {
         parts.push(Part::Text(vec![Inline::Muted("Alloy documentation: ".to_owned()), Inline::Code(page)]));
     }
     Some(Page { title: name.to_owned(), parts: parts.into_iter().chain([back_link()]).collect() })
+}
+
+/// Returns the arguments of all components and configuration blocks, sorted by name.
+fn schemas(api: &Api) -> Vec<(&'static str, &'static Schema)> {
+    let mut schemas = runtime::builtin_blocks();
+    schemas.extend(api.registrations.iter().map(|component| (component.name, (component.arguments)())));
+    schemas.sort_by_key(|(name, _)| *name);
+    schemas
 }
 
 /// Lists the components whose name, description or argument names contain the words of the search.
@@ -59,31 +68,28 @@ fn index(api: &Api, request: &PageRequest) -> Page {
     let mut by_name = Vec::new();
     let mut by_content = Vec::new();
 
-    for component in api.registrations.iter() {
-        let schema = (component.arguments)();
-        let name = Inline::Link {
-            to: format!("/reference/{}", component.name),
-            text: component.name.to_owned(),
-            is_code: true,
-        };
+    let schemas = schemas(api);
+    for &(component, schema) in &schemas {
+        let name =
+            Inline::Link { to: format!("/reference/{component}"), text: component.to_owned(), is_code: true };
         let mut row = vec![vec![name], prose::line(prose::first_sentence(schema.doc)), Line::new()];
 
-        if contains_all_words(component.name, search) {
+        if contains_all_words(component, search) {
             by_name.push(row);
             continue;
         }
 
-        let matches = matching_fields(component.name, schema, search);
-        if !matches.is_empty() || contains_all_words(&format!("{} {}", component.name, schema.doc), search) {
+        let matches = matching_fields(component, schema, search);
+        if !matches.is_empty() || contains_all_words(&format!("{component} {}", schema.doc), search) {
             row[2] = page::join_inlines(matches, ", ");
             by_content.push(row);
         }
     }
 
     by_name.append(&mut by_content);
-    let total = count(api.registrations.len(), "component");
+    let total = format!("{} and blocks", count(schemas.len(), "component"));
     let title = if search.is_empty() { total } else { format!("{} of {total}", by_name.len()) };
-    let details = vec![text("The components built into this version of the collector.")];
+    let details = vec![text("The components and configuration blocks of this version of the collector.")];
 
     let control = Control::Search("");
     let field =
@@ -228,6 +234,21 @@ mod tests {
             !rows.is_empty() && rows.iter().all(|row| row.ends_with('.') && !row.contains('`')),
             "{page}"
         );
+    }
+
+    #[tokio::test]
+    async fn configuration_blocks_are_found() {
+        let node = TestNode::start("").await;
+
+        for (name, argument) in
+            [("foreach", "collection"), ("livedebugging", "enabled"), ("import.file", "filename")]
+        {
+            assert!(
+                node.get(&format!("/reference?q={name}")).await.contains(&format!("\n{name} ")),
+                "{name}"
+            );
+            assert!(node.get(&format!("/reference/{name}")).await.contains(argument), "{name}");
+        }
     }
 
     #[tokio::test]

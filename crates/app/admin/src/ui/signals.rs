@@ -19,6 +19,7 @@ pub(super) fn table(signals: &[SignalFlow]) -> Table {
             Column::numeric("Output"),
             Column::numeric("Dropped"),
             Column::numeric("Lost"),
+            Column::numeric("Dead letters"),
             Column::numeric("Pending"),
             Column::numeric("Age"),
             Column::text("Output over time"),
@@ -31,7 +32,7 @@ pub(super) fn table(signals: &[SignalFlow]) -> Table {
 /// States the periods that the columns cover.
 pub(super) fn periods() -> Line {
     vec![Inline::Muted(format!(
-        "Updated every {STEP_SECONDS} s. Rates cover the last minute; Dropped and Lost, the last 30 minutes."
+        "Updated every {STEP_SECONDS} s. Rates cover the last minute; Dropped (by your rules) and Lost, the last 30 minutes."
     ))]
 }
 
@@ -43,14 +44,24 @@ fn row(flow: &SignalFlow) -> Vec<Line> {
 
     vec![
         name,
-        text(format_rate(flow.input_per_second)),
+        input_cell(flow),
         text(format_rate(flow.output_per_second)),
         text(page::number(flow.dropped)),
         lost_cell(flow.lost, flow.unconfirmed),
+        Vec::from_iter((flow.dead_letters > 0).then(|| Inline::Alert(page::number(flow.dead_letters)))),
         text(page::number(flow.pending)),
         age_cell(flow),
         history_cell(&flow.history),
     ]
+}
+
+fn input_cell(flow: &SignalFlow) -> Line {
+    match flow.silent_seconds {
+        0 => text(format_rate(flow.input_per_second)),
+        seconds => {
+            vec![Inline::Alert(format!("none for {}", page::format_duration(Duration::from_secs(seconds))))]
+        }
+    }
 }
 
 fn format_rate(per_second: f64) -> String {

@@ -15,7 +15,7 @@ use runtime::Source;
 use scrape::{Health, PoolTargets, Registration, Target, TargetRegistry, TargetSource, TargetStatus};
 use tokio::runtime::Handle;
 
-use super::{PageRequest, compression, frame, html, page, text};
+use super::{PageRequest, compression, frame, page, text};
 use crate::{Api, testing};
 
 const NODES: u8 = 150;
@@ -119,8 +119,8 @@ async fn large_cluster_pages_stay_small() {
     ] {
         let started = Instant::now();
         let request = PageRequest::new(&path.parse().unwrap(), "");
-        let page = page(api, &request, Duration::from_secs(1)).await.unwrap();
-        let html = html::render(&page, &frame(api, "", &request.path, String::new()));
+        let (_, page) = page(api, &request, Duration::from_secs(1)).await;
+        let html = frame::render(api, &request, &page);
         assert!(html.contains(expected_text), "{path} lacks {expected_text}: {}", text::render(&page));
         let request_headers = HeaderMap::from_iter([(ACCEPT_ENCODING, "gzip".parse().unwrap())]);
         let (_, compressed) = compression::compress(html, &request_headers);

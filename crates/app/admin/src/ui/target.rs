@@ -23,10 +23,11 @@ pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Op
         key: key.to_owned(),
         node: text_field("node"),
         url: text_field("url"),
+        id: text_field("id"),
         rows: 1,
         ..TargetFilter::default()
     };
-    let explained = explain::by_key(api, pool, u64::from_str_radix(key, 16).ok()?);
+    let explained = explain::by_key(api, pool, u64::from_str_radix(key, 16).ok()?, request.get("id"));
     let ((listing_result, mut peer_warnings), explained) =
         tokio::join!(listing::cluster_wide(api, &filter), explained);
     let mut row = listing_result.rows.into_iter().next();
@@ -60,6 +61,9 @@ pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Op
         health.extend(page::since(since));
     }
     let mut details = vec![health];
+    details.extend(
+        (!row.instance.is_empty()).then(|| text(format!("Instance {} of the job {}", row.instance, row.job))),
+    );
     details.extend(row.advice.as_deref().map(text));
     details.extend((!row.node.is_empty()).then(|| inspection_links(&row)));
 
@@ -89,7 +93,7 @@ pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Op
 
 /// Links to the views that may send a request to the target.
 fn inspection_links(row: &TargetRow) -> Line {
-    let owner = [("node", row.node.as_str()), ("url", row.url.as_str())];
+    let owner = [("node", row.node.as_str()), ("url", row.url.as_str()), ("id", row.id.as_str())];
     let metrics = query(&super::targets::location(row), owner.into_iter().chain([("show", "metrics")]));
     let response =
         query("/debug/response", owner.into_iter().chain([("pool", &*row.pool), ("key", &*row.key)]));
@@ -99,7 +103,8 @@ fn inspection_links(row: &TargetRow) -> Line {
 
 async fn metrics(api: &Api, row: &TargetRow) -> Option<Part> {
     let key = u64::from_str_radix(&row.key, 16).ok()?;
-    let target = TargetRef { pool: row.pool.clone(), key, url: row.url.clone(), id: 0 };
+    let id = u64::from_str_radix(&row.id, 16).unwrap_or_default();
+    let target = TargetRef { pool: row.pool.clone(), key, url: row.url.clone(), id };
 
     let trace =
         trace::on_node(api, &row.node, TraceRequest { target, metric: String::new(), may_scrape: true })

@@ -39,6 +39,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         node: parameter("node"),
         pool: parameter("pool"),
         health: parameter("health"),
+        causes: request.get("cause").split_terminator('.').map(str::to_owned).collect(),
         rows: page_number * PAGE_SIZE,
         order: SortOrder::from_param(request.get("sort")).unwrap_or_default(),
         ..TargetFilter::default()
@@ -56,6 +57,12 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         (true, 0) => sources(api),
         (true, _) => {
             vec![vec![link(query("/targets", [("health", DROPPED)]), "Show dropped targets")]]
+        }
+        (false, _) if !target_filter.causes.is_empty() => {
+            vec![vec![
+                Inline::Text("Only the targets of one problem are listed. ".to_owned()),
+                link("/targets", "Show all"),
+            ]]
         }
         (false, _) => vec![vec![link("/targets", "Show all")]],
     };
@@ -171,7 +178,7 @@ pub(super) fn state(health: &str) -> State {
 fn row(target: &TargetRow) -> Vec<Line> {
     let ago = page::time_from_millis(target.last_ms).map(|time| time.elapsed().unwrap_or_default());
     let url = if target.url.len() <= MAX_LINK_BYTES { &*target.url } else { "" };
-    let to = query(&location(target), [("node", &*target.node), ("url", url)]);
+    let to = query(&location(target), [("node", &*target.node), ("url", url), ("id", &target.id)]);
     vec![
         vec![
             Inline::StateIcon(state(&target.health)),
@@ -305,6 +312,12 @@ fn filter(api: &Api, listing: &TargetListing, request: &PageRequest) -> Form {
                 label: "Sort by",
                 value: request.get("sort").to_owned(),
                 control: Control::Select(orders),
+            },
+            Field {
+                name: "cause",
+                label: "",
+                value: request.get("cause").to_owned(),
+                control: Control::Hidden,
             },
         ],
     }

@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use syntax::is_display_control;
 use syntax::text_table::{self, Layout};
 
 use super::html::timestamp;
@@ -49,13 +50,6 @@ fn sparkline(values: &[u64]) -> impl Iterator<Item = char> {
     let averages: Vec<u64> = buckets.map(|bucket| bucket.iter().sum::<u64>() / bucket.len() as u64).collect();
     let max = averages.iter().copied().max().unwrap_or_default().max(1);
     averages.into_iter().map(move |sum| BARS[(sum * 7 / max) as usize])
-}
-
-/// Whether a character can control a terminal, or reorder the text that follows it.
-#[must_use]
-pub fn is_display_control(character: char) -> bool {
-    character.is_control()
-        || matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 /// Replaces control characters, so that untrusted text cannot add lines or control the terminal.
@@ -107,7 +101,7 @@ fn write_part(part: &Part, out: &mut String) {
             }
             snippet.text.lines().for_each(|line| write_code(line, out));
         }
-        Part::Form(_) | Part::Stream { .. } | Part::Graph { .. } => {}
+        Part::Outcome { .. } | Part::Form(_) | Part::Stream { .. } | Part::Graph { .. } => {}
     }
 }
 

@@ -29,6 +29,7 @@ pub(super) fn truncate_parts(parts: &mut [Part]) {
                 details.iter_mut().for_each(|details| line(details, MAX_ERROR_BYTES));
             }
             Part::Notes(note_list) => notes(note_list),
+            Part::Outcome { output, .. } => text(output, MAX_TEXT_BYTES),
             Part::Problems(problems, _) | Part::Warnings(problems, _) => {
                 for problem in problems {
                     text(&mut problem.title, MAX_ERROR_BYTES);

@@ -10,7 +10,8 @@ use super::{CLUSTER_NODES, MIB};
 use crate::report::mm_ss;
 
 /// The style sheet of the web UI, followed by the rules that only this page needs.
-const STYLE: &str = concat!(include_str!("../../../../app/admin/src/ui/ui.css"), include_str!("report.css"));
+const STYLE: &str =
+    concat!(include_str!("../../../../app/admin/src/ui/assets/ui.css"), include_str!("report.css"));
 /// The color of each node's line.
 const COLORS: [&str; CLUSTER_NODES] = ["--link", "--warn", "--ok"];
 /// The size of a plot, without its labels.

@@ -10,6 +10,7 @@ mod sketch;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod wiring;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -143,8 +144,9 @@ pub(crate) async fn cluster_wide(
     if !(1..=MAX_ROWS).contains(&limit) {
         return Err(Error::Invalid(format!("limit must be between 1 and {MAX_ROWS}")));
     }
+    let components = if selection.has_rules() { api.controller.components() } else { Vec::new() };
     let report_of = |count: Count, selection: &Selection| {
-        let context = Context { limit, nodes: count.nodes };
+        let context = Context { limit, nodes: count.nodes, components: &components };
         (Report::new(count.summary, selection, &context), count.warnings)
     };
 

@@ -68,7 +68,9 @@ pub(crate) struct Saving {
 }
 
 /// The properties of a request that do not affect the counts.
-pub(super) struct Context {
+pub(super) struct Context<'a> {
+    /// The running components, among which a rule is placed.
+    pub components: &'a [runtime::ComponentInfo],
     /// The maximum length of each list.
     pub limit: usize,
     /// The number of nodes that responded, including this one.
@@ -89,7 +91,7 @@ impl Report {
         }
     }
 
-    pub(super) fn new(mut summary: Summary, selection: &Selection, context: &Context) -> Self {
+    pub(super) fn new(mut summary: Summary, selection: &Selection, context: &Context<'_>) -> Self {
         summary.sort(selection);
         let mut labels: Vec<LabelRow> = summary.labels.iter().map(label_row).collect();
         labels.sort_by(|a, b| b.values.cmp(&a.values).then_with(|| a.name.cmp(&b.name)));
@@ -100,7 +102,7 @@ impl Report {
             remaining_series: 0,
             estimated: false,
             without: Vec::new(),
-            rule: rules::drop_rule(selection),
+            rule: rules::drop_rule(selection, context.components),
         });
         let without = selection.removed_labels();
         let aggregate = (has_rules && without.iter().all(|label| can_aggregate(label))).then(|| {
@@ -110,7 +112,7 @@ impl Report {
                 remaining_series,
                 estimated: !summary.remaining.is_exact(),
                 without: without.iter().map(|label| (*label).to_owned()).collect(),
-                rule: rules::aggregate_rule(selection, &summary),
+                rule: rules::aggregate_rule(selection, &summary, context.components),
             }
         });
         // A rule excludes quantiles, so the rule for a summary's quantiles would match no series.

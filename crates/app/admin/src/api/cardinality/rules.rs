@@ -5,14 +5,14 @@ use std::time::Duration;
 use model::labels::METRIC_NAME;
 use model::relabel::{NameScheme, is_valid_label_name};
 use prometheus_components::aggregate::delay;
+use runtime::ComponentInfo;
 use scrape::declared_types::{COUNTER_SUFFIXES, has_counter_suffix};
 use syntax::quoted;
 
 use super::selection::{QUANTILE, Selection};
 use super::summary::Summary;
+use super::wiring;
 
-/// A placeholder that matches the usual name of the next component.
-const FORWARD_TO: &str = "\tforward_to = [prometheus.remote_write.default.receiver]\n";
 /// Without this hint, a user who pastes the component finds that existing queries return nothing.
 const RENAME_HINT: &str =
     "// The results get new metric names. To keep the names, set keep_metric_names = true in each rule.\n";
@@ -35,7 +35,7 @@ fn promql_name(name: &str) -> String {
 }
 
 /// Returns a `prometheus.relabel` component that drops the selected series.
-pub(super) fn drop_rule(selection: &Selection) -> String {
+pub(super) fn drop_rule(selection: &Selection, components: &[ComponentInfo]) -> String {
     let fixed = fixed_labels(selection);
     let (mut names, mut patterns): (Vec<&str>, Vec<String>) =
         fixed.iter().map(|(name, value)| (name.as_str(), escape_regex(value))).unzip();
@@ -44,15 +44,19 @@ pub(super) fn drop_rule(selection: &Selection) -> String {
         patterns.push(".+".to_owned());
     }
     format!(
-        "prometheus.relabel \"drop\" {{\n{FORWARD_TO}\n\trule {{\n\t\tsource_labels = {}\n\
-         \t\tregex         = {}\n\t\taction        = \"drop\"\n\t}}\n}}\n",
+        "{}\n\trule {{\n\t\tsource_labels = {}\n\t\tregex         = {}\n\t\taction        = \"drop\"\n\t}}\n}}\n",
+        wiring::opening("prometheus.relabel", "drop", components),
         list(&names),
         quoted(&patterns.join(";")),
     )
 }
 
 /// Returns a `prometheus.aggregate` component that aggregates the selected series.
-pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary) -> String {
+pub(super) fn aggregate_rule(
+    selection: &Selection,
+    summary: &Summary,
+    components: &[ComponentInfo],
+) -> String {
     let mut matchers: Vec<String> = fixed_labels(selection)
         .iter()
         .map(|(name, value)| format!("{}={}", promql_name(name), promql_string(value)))
@@ -78,7 +82,7 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary) -> String
     // A window must not be shorter than the scrape interval.
     let minutes = summary.interval_ms.div_ceil(60_000).max(1);
     let without = list(&selection.removed_labels());
-    let mut text = format!("{RENAME_HINT}prometheus.aggregate \"default\" {{\n{FORWARD_TO}");
+    let mut text = RENAME_HINT.to_owned() + &wiring::opening("prometheus.aggregate", "default", components);
 
     // A scrape that ends after its window was written adds nothing but its increases.
     let timeout = Duration::from_secs(summary.timeout_ms.div_ceil(1000));
@@ -88,7 +92,7 @@ pub(super) fn aggregate_rule(selection: &Selection, summary: &Summary) -> String
     }
 
     for (selector, output) in rules {
-        let needs_escapes = selector.contains(|c: char| c == '`' || c.is_control());
+        let needs_escapes = selector.contains(|c: char| c == '`' || syntax::is_display_control(c));
         let selector = if needs_escapes { quoted(&selector) } else { format!("`{selector}`") };
         text.push_str(&format!(
             "\n\trule {{\n\t\tmatch    = {selector}\n\t\twithout  = {without}\n\
@@ -148,8 +152,9 @@ mod tests {
 
     #[test]
     fn delay_covers_a_long_scrape_timeout() {
-        let rule =
-            |timeout_ms| aggregate_rule(&Selection::default(), &Summary { timeout_ms, ..<_>::default() });
+        let rule = |timeout_ms| {
+            aggregate_rule(&Selection::default(), &Summary { timeout_ms, ..<_>::default() }, &[])
+        };
 
         assert!(!rule(10_000).contains("delay"));
         assert!(rule(30_000).contains("\tdelay      = \"35s\"\n"));

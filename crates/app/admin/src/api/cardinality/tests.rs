@@ -48,7 +48,7 @@ fn report_of(nodes: &[Vec<PoolTargets>], selection: &Selection) -> Report {
         let json = serde_json::to_vec(&scan::scan(pools, selection, &BUDGET).unwrap()).unwrap();
         merged.merge(serde_json::from_slice(&json).unwrap());
     }
-    Report::new(merged, selection, &Context { limit: 10, nodes: nodes.len() })
+    Report::new(merged, selection, &Context { limit: 10, nodes: nodes.len(), components: &[] })
 }
 
 /// Two nodes, each with one target and the second replica of the other's.
@@ -144,11 +144,22 @@ fn label_gets_values_and_a_rule_for_each_metric_type() {
 }
 
 #[test]
+fn rules_contain_no_bidirectional_controls() {
+    let selection = by_metric("a\u{202e}b");
+
+    for rule in
+        [rules::drop_rule(&selection, &[]), rules::aggregate_rule(&selection, &Summary::default(), &[])]
+    {
+        assert!(rule.contains(r"a\u202eb") && !rule.contains('\u{202e}'), "{rule}");
+    }
+}
+
+#[test]
 fn rules_escape_names_and_values() {
     let selection = Selection { job: "a\"`\n".to_owned(), label: "k8s.pod".to_owned(), ..by_metric("m.n") };
-    let dropped = rules::drop_rule(&selection);
+    let dropped = rules::drop_rule(&selection, &[]);
     assert!(dropped.contains(r#""m\\.n;a\"`\n;.+""#), "{dropped}");
-    let aggregated = rules::aggregate_rule(&selection, &Summary::default());
+    let aggregated = rules::aggregate_rule(&selection, &Summary::default(), &[]);
     assert!(aggregated.contains(r#"\"k8s.pod\"!=\"\"}""#), "{aggregated}");
     assert!(syntax::format("rule", &dropped).is_ok() && syntax::format("rule", &aggregated).is_ok());
 }

@@ -118,6 +118,11 @@ impl Group {
         self.components.extend(other.component);
     }
 
+    fn cause_ids(&self) -> Vec<String> {
+        let cause = self.problem.causes.first();
+        self.components.iter().filter_map(|pool| Some(cause?.id(pool))).collect()
+    }
+
     fn into_finding(mut self) -> Finding {
         self.components.sort_unstable();
         self.problem.nodes.sort_unstable();
@@ -128,6 +133,7 @@ impl Group {
             kind: self.kind(),
             title: self.title(),
             impact: self.impact(),
+            cause_ids: self.cause_ids(),
             components: self.components,
             nodes: self.problem.nodes,
             error: self.problem.error,

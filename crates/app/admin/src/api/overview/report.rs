@@ -106,6 +106,9 @@ pub struct Finding {
     pub advice: Option<String>,
     /// When it began, in milliseconds since the epoch, if that is known.
     pub since_ms: Option<u64>,
+    /// For failing targets: the ID of their cause in each job, by which the UI selects them.
+    #[serde(skip)]
+    pub cause_ids: Vec<String>,
 }
 
 /// What a finding is about.

@@ -1,5 +1,6 @@
-//! The text form of an example: one `name="value"` per line.
+//! The text form of an example: one `name="value"` per line, or a series as Prometheus prints it.
 
+use aggregate::Selector;
 use model::relabel::{NameScheme, is_valid_label_name};
 use model::{Labels, LabelsBuilder};
 use syntax::quoted;
@@ -26,6 +27,13 @@ pub(super) fn parse(text: &str) -> Labels {
     let mut labels = LabelsBuilder::default();
 
     for line in text.trim_start_matches('\u{feff}').lines().take(MAX_LINES).map(str::trim) {
+        if let Some(series) = parse_series(line) {
+            for (name, _, value) in series.matchers() {
+                labels.set(name, value);
+            }
+            continue;
+        }
+
         // A quoted name may contain `=`.
         let name_end = if line.starts_with('"') { line.find("\"=").map(|quote| quote + 1) } else { None };
         let Some(name_end) = name_end.or_else(|| line.find('=')) else { continue };
@@ -37,6 +45,14 @@ pub(super) fn parse(text: &str) -> Labels {
     }
 
     labels.build()
+}
+
+/// Reads `name{a="b", c="d"} 1`, in which only the labels are required.
+fn parse_series(line: &str) -> Option<Selector> {
+    let with_braces = line.rfind('}').and_then(|end| Selector::parse(&line[..=end]).ok());
+    with_braces.or_else(|| {
+        Selector::parse(&format!("{{{line}}}")).ok().filter(|series| series.matchers().count() > 1)
+    })
 }
 
 fn unquote(text: &str) -> String {

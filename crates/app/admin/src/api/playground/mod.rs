@@ -83,6 +83,8 @@ pub(crate) struct Report {
     pub findings: Vec<Finding>,
     /// The formatted rules, unless they have errors.
     pub rules: Option<String>,
+    /// Whether they contain the mask of a secret in the running rules.
+    pub has_masked_secrets: bool,
     /// The effect of each rule on one input.
     pub example: Option<Trace>,
     /// The effect on all inputs.
@@ -143,6 +145,7 @@ pub(crate) async fn run(api: &Api, id: &str, experiment: &Experiment) -> Result<
 
     let deadline = Instant::now() + TIME_LIMIT;
 
+    let has_secrets = running.configs().any(|config| rule_text::masked(config) != *config);
     // The baseline is masked like the displayed text, so that unedited rules never differ from it.
     let running: Vec<_> = running.configs().map(rule_text::masked).collect();
     let text = experiment.rules.clone().unwrap_or_else(|| rule_text::format(&running));
@@ -164,7 +167,8 @@ pub(crate) async fn run(api: &Api, id: &str, experiment: &Experiment) -> Result<
         _ => None,
     };
 
-    Ok(Report { kind, text, findings: edited.findings, rules, example, counts, test })
+    let has_masked_secrets = has_secrets && rules.as_ref().is_some_and(|rules| rules.contains(input::HIDDEN));
+    Ok(Report { kind, text, findings: edited.findings, rules, has_masked_secrets, example, counts, test })
 }
 
 fn select_example(inputs: &Inputs, experiment: &Experiment, deadline: Instant) -> Option<Labels> {

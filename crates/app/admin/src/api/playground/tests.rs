@@ -213,6 +213,32 @@ fn oversized_text_is_rejected() {
     }
 }
 
+#[tokio::test]
+async fn text_with_a_masked_secret_has_a_warning() {
+    let rule = "rule {\ntarget_label = \"__param_token\"\nreplacement = \"hunter2\"\n}";
+    let node = TestNode::start(&format!("discovery.relabel \"pods\" {{\ntargets = []\n{rule}\n}}")).await;
+    let path = "/relabel/discovery.relabel.pods";
+
+    assert!(node.get(path).await.contains("Restore it after you paste"));
+    assert!(!post(&node, path, &[("rules", COPY_ADDRESS)]).await.contains("Restore it"));
+}
+
+#[test]
+fn pasted_series_is_read_as_its_labels() {
+    for text in [r#"{a="b", c="d"}"#, r#"a="b", c="d""#, r#"{a="b",c="d"} 1"#] {
+        assert_eq!(label_text::parse(text).to_string(), r#"{a="b", c="d"}"#);
+    }
+    assert_eq!(label_text::parse(r#"up{a="b"}"#).get("__name__"), Some("up"));
+}
+
+proptest::proptest! {
+    #[test]
+    fn any_formatted_label_is_read_back(name in "[a-c.{}]{1,4}", value in "[a-c{}\",= \\\\]{1,12}") {
+        let labels: Labels = [(&*name, &*value)].into_iter().collect();
+        proptest::prop_assert_eq!(label_text::parse(&label_text::format(&labels)), labels);
+    }
+}
+
 #[test]
 fn formatted_labels_are_read_back() {
     let labels: Labels = [("a", "x=\"y\",\n"), ("b.c=d", "\\"), ("e", "1,")].into_iter().collect();

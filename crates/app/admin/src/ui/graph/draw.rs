@@ -99,7 +99,7 @@ impl<'a> Drawing<'a> {
         let item = component.module_id.rsplit_once("/foreach_").filter(|(_, item)| !item.contains('/'));
         let label = item.map_or(label.to_owned(), |(_, item)| format!("{label} {item}"));
         format!(
-            "<a href=\"{}{}\" data-id=\"{id}\" class=\"{class} {state}\"><title>{id}</title><rect width=\"{}\" height=\"{}\" rx=\"4\"/>\
+            "<a href=\"{}{}\" id=\"node-{id}\" data-id=\"{id}\" class=\"{class} {state}\"><title>{id}</title><rect width=\"{}\" height=\"{}\" rx=\"4\"/>\
              <text class=\"label\" x=\"10\" y=\"16\"><tspan class=\"sign\">{symbol}</tspan>{}</text><text x=\"10\" y=\"31\">{}</text></a>",
             Escaped(&self.request.base),
             Escaped(link),
@@ -143,7 +143,7 @@ fn translate(x: f64, y: f64, elements: &str) -> String {
 }
 
 /// Returns a symbol for a state, so that color is not the only indicator.
-pub(super) fn symbol(state: State) -> &'static str {
+fn symbol(state: State) -> &'static str {
     match state {
         State::Unhealthy | State::Exited => "✕ ",
         State::Degraded => "▲ ",
@@ -152,7 +152,7 @@ pub(super) fn symbol(state: State) -> &'static str {
 }
 
 /// Sums all kinds of items, because an edge has space for only one rate.
-pub(super) fn short_rate(rates: Option<&Vec<Rate>>) -> String {
+fn short_rate(rates: Option<&Vec<Rate>>) -> String {
     let sum = rates.into_iter().flatten().map(|rate| rate.per_second).reduce(|a, b| a + b);
     sum.map(|per_second| Rate { items: "", per_second }.format_short()).unwrap_or_default()
 }

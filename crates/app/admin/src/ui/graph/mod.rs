@@ -14,7 +14,8 @@ use super::page::{
 use super::{PageRequest, component, findings};
 use crate::Api;
 use crate::api::problems;
-use draw::{Drawing, MAX_DRAWN, short_rate};
+use crate::api::rates::Rate;
+use draw::{Drawing, MAX_DRAWN};
 
 /// With more components than this, modules are collapsed by default.
 const MAX_EXPANDED_COMPONENTS: usize = 60;
@@ -45,7 +46,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         let reveals_failure = open.is_empty() && failing.iter().any(|inner| contains(inner));
         open == "all" || is_within(open, id) || contains(focus) || reveals_failure
     };
-    let rates = api.rates.current();
+    let rates = with_module_rates(api.rates.current(), &components);
     let mut drawing = Drawing {
         request,
         rates: &rates,
@@ -221,15 +222,26 @@ fn states<'a>(api: &Api, components: &'a [ComponentInfo]) -> HashMap<&'a str, St
     states
 }
 
-/// Formats live updates for the graph: one line per component, with its ID, rate, state and symbol.
-pub(super) fn live_updates(api: &Api) -> String {
-    let (components, rates) = (api.controller.components(), api.rates.current());
-    let states = states(api, &components);
-    let line = |ComponentInfo { id, .. }: &ComponentInfo| {
-        let state = states[&**id];
-        format!("{id}\t{}\t{}\t{}", short_rate(rates.get(id)), state.name(), draw::symbol(state))
-    };
-    components.iter().map(line).collect::<Vec<_>>().join("\n")
+/// Adds the rate of each module, which is that of the components in it that send out of it.
+fn with_module_rates(
+    mut rates: HashMap<String, Vec<Rate>>,
+    components: &[ComponentInfo],
+) -> HashMap<String, Vec<Rate>> {
+    for info in components.iter().filter(|info| info.modules.is_empty()) {
+        let own = rates.get(&info.id).cloned().unwrap_or_default();
+        let modules = info.id.match_indices('/').map(|(end, _)| &info.id[..end]);
+
+        for module in modules.filter(|module| info.receivers.iter().any(|to| !is_within(to, module))) {
+            let totals = rates.entry(module.to_owned()).or_default();
+            for rate in &own {
+                match totals.iter_mut().find(|total| total.items == rate.items) {
+                    Some(total) => total.per_second += rate.per_second,
+                    None => totals.push(*rate),
+                }
+            }
+        }
+    }
+    rates
 }
 
 #[cfg(test)]
