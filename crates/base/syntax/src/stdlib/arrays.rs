@@ -1,6 +1,7 @@
 //! `array.*`
 
 use std::collections::HashMap;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use super::arguments::bad_argument;
@@ -49,9 +50,18 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
     }
     let passthrough = if arguments.0.len() == 4 { arguments.flag(3)? } else { false };
 
+    // With `passthrough`, every pair yields an item, so all objects are candidates.
+    let bucket = |object: &Object| if passthrough { 0 } else { hash_of_keys(object, &keys) };
+    let mut candidates: HashMap<u64, Vec<&Arc<Object>>> = HashMap::new();
+    for object in
+        right.iter().filter(|object| passthrough || keys.iter().all(|key| object.get(key).is_some()))
+    {
+        candidates.entry(bucket(object)).or_default().push(object);
+    }
+
     let mut combined = Vec::new();
     for (index, left_object) in left.iter().enumerate() {
-        for right_object in &right {
+        for right_object in candidates.get(&bucket(left_object)).into_iter().flatten() {
             let keys_match = keys.iter().all(|key| match (left_object.get(key), right_object.get(key)) {
                 (Some(left_value), Some(right_value)) => strictly_equal(left_value, right_value),
                 _ => false,
@@ -67,6 +77,24 @@ pub(super) fn combine_maps(arguments: Arguments<'_>) -> Result<Value, CallError>
         }
     }
     Ok(Value::array(combined))
+}
+
+/// Returns a hash that is equal for objects whose values for `keys` are [`strictly_equal`].
+fn hash_of_keys(object: &Object, keys: &[String]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for key in keys {
+        match object.get(key) {
+            Some(Value::String(text)) => text.as_bytes().hash(&mut hasher),
+            Some(Value::Bytes(bytes)) => bytes[..].hash(&mut hasher),
+            Some(Value::Number(Number::Int(number))) => number.hash(&mut hasher),
+            Some(Value::Number(Number::Uint(number))) => number.hash(&mut hasher),
+            // The addition turns -0 into 0.
+            Some(Value::Number(Number::Float(number))) => (number + 0.0).to_bits().hash(&mut hasher),
+            Some(Value::Bool(flag)) => flag.hash(&mut hasher),
+            _ => {}
+        }
+    }
+    hasher.finish()
 }
 
 /// Compares like `==`, except that numbers of different kinds are unequal.

@@ -89,6 +89,30 @@ struct Metrics {
 /// A secret of at least this many bytes is redacted everywhere it occurs in the line.
 const MIN_GLOBAL_SECRET_LEN: usize = 8;
 
+/// Up to this many secrets, a search for each is faster than building an automaton for all.
+const MAX_SEPARATE_SEARCHES: usize = 16;
+
+/// Adds the other occurrences of the secrets at `ranges`, and sorts all.
+fn with_repetitions(line: &str, mut ranges: Vec<Range<usize>>) -> Vec<Range<usize>> {
+    // A short secret may also occur as an ordinary word.
+    let long = ranges.iter().filter(|range| range.len() >= MIN_GLOBAL_SECRET_LEN);
+    let mut secrets: Vec<&str> = long.map(|range| &line[range.clone()]).collect();
+    secrets.sort_unstable();
+    secrets.dedup();
+
+    match (secrets.len() > MAX_SEPARATE_SEARCHES).then(|| AhoCorasick::new(&secrets)) {
+        Some(Ok(automaton)) => {
+            ranges.extend(automaton.find_overlapping_iter(line).map(|found| found.range()))
+        }
+        _ => {
+            let found = secrets.iter().flat_map(|secret| line.match_indices(secret));
+            ranges.extend(found.map(|(at, secret)| at..at + secret.len()));
+        }
+    }
+    ranges.sort_unstable_by_key(|range| range.start);
+    ranges
+}
+
 /// Sorted, non-overlapping ranges of secrets, each with the first rule that matched there.
 #[derive(Default)]
 struct SecretRanges<'a>(Vec<(Range<usize>, &'a Rule)>);
@@ -229,12 +253,7 @@ impl SecretFilter {
                 self.metrics.timed_out.inc();
                 break;
             }
-            for range in rule.find(line) {
-                let secret = &line[range.clone()];
-                // A short secret may also occur as an ordinary word.
-                if secret.len() >= MIN_GLOBAL_SECRET_LEN {
-                    line.match_indices(secret).for_each(|(at, _)| secrets.add(rule, at..at + secret.len()));
-                }
+            for range in with_repetitions(line, rule.find(line)) {
                 secrets.add(rule, range);
             }
         }

@@ -74,6 +74,14 @@ fn unspecific_names_are_redacted_only_before_random_values() {
 }
 
 #[test]
+fn each_of_many_secrets_is_also_redacted_where_it_repeats() {
+    let (filter, _) = filter("redact_percent = 100").unwrap();
+    let line: String = (0..5000).map(|n| format!("db://u:pass{n:05}@h pass{n:05} ")).collect();
+
+    assert_eq!(filter.filter(&line, "").line, "db://u:REDACTED@h REDACTED ".repeat(5000));
+}
+
+#[test]
 fn redact_percent_keeps_a_prefix() {
     let line = format!("x=ghp_{}", "aB3d".repeat(9));
     let redact = |arguments| filter(arguments).unwrap().0.filter(&line, "").line.into_owned();

@@ -15,6 +15,8 @@ pub(super) struct VisibleNames {
     pub ids: Ids,
     /// The module's arguments, each with its value if that does not depend on component exports.
     pub arguments: HashMap<Arc<str>, Option<Value>>,
+    /// The searches for the corrections of unknown names, if this is the outermost scope.
+    pub searches: unresolved::Searches,
     /// The variable name of a `foreach` item.
     pub variable: Option<Arc<str>>,
     /// The enclosing names, which a `foreach` item can also reference.

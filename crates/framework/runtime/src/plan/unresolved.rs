@@ -1,5 +1,8 @@
 //! The errors for references that name no block or no export, with their most likely correction.
 
+use std::collections::HashMap;
+
+use parking_lot::Mutex;
 use syntax::ast::{Attribute, Body, Expr, ExprKind, LiteralKind, Stmt};
 use syntax::{Diagnostic, Fix, Mistake, Reference, Span, closest, closest_dotted, may_hold_secret, quoted};
 
@@ -29,6 +32,45 @@ const EXPORT_SYNONYMS: [[&str; 2]; 3] = [["targets", "output"], ["receiver", "in
 /// The maximum number of blocks that a help text lists.
 const MAX_LISTED_BLOCKS: usize = 5;
 
+/// The number of different unknown names in a large module that get a correction. Each search visits all
+/// blocks.
+const MAX_SEARCHES: usize = 10;
+/// The number of blocks above which a module is large.
+const LARGE_MODULE: usize = 100;
+
+/// The results of searches by name. In a `foreach`, the offset of the reference identifies the template.
+#[derive(Default)]
+pub(super) struct Searches(Mutex<HashMap<(String, Option<u32>), Candidates>>);
+
+/// The blocks that an unknown name may be meant for.
+#[derive(Clone)]
+struct Candidates {
+    /// The corrected reference.
+    similar: Option<String>,
+    /// The first IDs of the component that the name starts with.
+    ids: Vec<String>,
+}
+
+/// Returns the candidates for a name, or `None` after [`MAX_SEARCHES`].
+fn search(written: &str, span: Span, component: Option<&str>, names: &VisibleNames) -> Option<Candidates> {
+    let is_large = names.scopes().map(|names| names.ids.len()).sum::<usize>() > LARGE_MODULE;
+    let mut searches = names.scopes().last()?.searches.0.lock();
+    let key = (written.to_owned(), names.outer.as_ref().map(|_| span.start.offset));
+    if is_large && searches.len() >= MAX_SEARCHES {
+        return searches.get(&key).cloned();
+    }
+
+    let candidates = searches.entry(key).or_insert_with(|| {
+        let is_of_component = |id: &&str| component.is_some_and(|component| is_prefix(component, id));
+        let mut ids: Vec<&str> = referable_ids(names).filter(is_of_component).collect();
+        ids.sort_unstable();
+
+        let ids = ids.into_iter().take(MAX_LISTED_BLOCKS).map(str::to_owned).collect();
+        Candidates { similar: similar_reference(written, names), ids }
+    });
+    Some(candidates.clone())
+}
+
 /// Returns the error for a reference in `body` that names no block. Its span can include further references.
 pub(super) fn unknown_name(
     reference: &Reference,
@@ -49,11 +91,18 @@ pub(super) fn unknown_name(
     let message = format!("{subject} {written:?} does not exist or is out of scope");
     let error = Diagnostic::error(&reference.file, span, message).with_mistake(Mistake::UnknownName);
 
-    if let Some(corrected) = equivalent(&written).or_else(|| similar_reference(&written, names)) {
+    if let Some(corrected) = equivalent(&written) {
         return error.with_replacement(span, Some(&corrected));
     }
-    if let Some(component) = component {
-        return unknown_label(error, &written, component, names);
+    match (search(&written, span, component, names), component) {
+        (Some(Candidates { similar: Some(corrected), .. }), _) => {
+            return error.with_replacement(span, Some(&corrected));
+        }
+        (Some(Candidates { ids, .. }), Some(component)) => {
+            return unknown_label(error, &written, component, &ids, names);
+        }
+        (None, Some(_)) => return error,
+        (_, None) => {}
     }
 
     let help = match written.split('.').next().unwrap_or_default() {
@@ -108,15 +157,18 @@ pub(super) fn unknown_export(
 }
 
 /// Adds the help for a reference to a `component` that has no block with the written label.
-fn unknown_label(error: Diagnostic, written: &str, component: &str, names: &VisibleNames) -> Diagnostic {
-    let mut ids: Vec<&str> = referable_ids(names).filter(|id| is_prefix(component, id)).collect();
-    ids.sort_unstable();
-
+fn unknown_label(
+    error: Diagnostic,
+    written: &str,
+    component: &str,
+    ids: &[String],
+    names: &VisibleNames,
+) -> Diagnostic {
     let rest = &written[component.len() + 1..];
     // A single further segment is the export, and the label was omitted.
     let (label, export) = rest.split_once('.').unwrap_or(("default", rest));
 
-    let help = match ids.as_slice() {
+    let help = match ids {
         [only] => {
             let span = error.span;
             return error.with_replacement(span, Some(&format!("{only}.{export}")));
@@ -124,7 +176,6 @@ fn unknown_label(error: Diagnostic, written: &str, component: &str, names: &Visi
         [] if names.module.id().is_empty() => format!("define it with `{component} \"{label}\" {{ … }}`"),
         [] => "a module cannot refer to components outside it; pass the value as an `argument`".to_owned(),
         _ => {
-            ids.truncate(MAX_LISTED_BLOCKS);
             format!("use the label of an existing block, such as `{}`", ids.join("`, `"))
         }
     };

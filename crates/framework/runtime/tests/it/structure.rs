@@ -243,3 +243,17 @@ async fn notices_follow_the_running_configuration() {
     harness.load("tracing { }").await.unwrap();
     assert!(harness.controller.notices().is_empty());
 }
+
+#[test]
+fn large_module_gets_corrections_for_a_bounded_number_of_names() {
+    let job = |n: usize| {
+        format!("fake.node \"job_{n}\" {{ inputs = [fake.node.sinc.out, fake.node.jop_{n}.out] }}\n")
+    };
+    let text = (0..200).map(job).collect::<String>() + "fake.node \"sink\" { }";
+    let source = Source::text("test.alloy", text);
+
+    let findings = validate(&source, FAMILIES, Stability::GenerallyAvailable, "1");
+
+    let corrected = findings.diagnostics.iter().filter(|error| error.help.is_some());
+    assert_eq!((findings.diagnostics.len(), corrected.count()), (400, 200 + 9));
+}

@@ -15,6 +15,7 @@ use super::definitions::{Declare, Definitions, Import};
 use super::findings::FindingCollector;
 use super::imports::{PlanContext, ResolvedImports};
 use super::links::{self, VisibleNames};
+use super::unresolved::Searches;
 use super::{Ids, Kind, PlanRules, PlannedNode};
 use super::{isolation, secrets};
 use crate::import::{self, ImportContent, ImportError};
@@ -144,6 +145,7 @@ impl<'a> Expansion<'a> {
         let mut names = VisibleNames {
             module: module.clone(),
             ids: Ids::new(),
+            searches: Searches::default(),
             arguments: passed_arguments,
             variable,
             outer,
