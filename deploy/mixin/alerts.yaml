@@ -68,6 +68,10 @@ groups:
               alloy_config_hash and on (cluster, namespace, job, instance) cluster_node_info
             )
           ) > 1
+          # The hash of release 1 omits modules.
+          unless on (cluster, namespace, job) (
+            alloy_build_info{version=~"v?1[.].*"} and on (cluster, namespace, job) alloy_build_info{version!~"v?1[.].*"}
+          )
         for: 15m
         labels:
           severity: warning

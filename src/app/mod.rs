@@ -287,7 +287,12 @@ impl App {
         if self.options.print_join_progress {
             tokio::spawn(join_progress::print_progress(cluster.clone(), targets.clone()));
         }
-        cluster.set_config_hash(controller.config_hash().unwrap_or_default());
+        let publish_hashes = |cluster: &cluster::Cluster, status: &runtime::LoadStatus| {
+            cluster.set_config_hash(status.running_hash.clone().unwrap_or_default());
+            cluster.set_full_config_hash(status.full_hash.clone().unwrap_or_default());
+        };
+        let mut loads = controller.loads();
+        publish_hashes(cluster, &loads.borrow_and_update());
 
         let phase = phase.clone();
         Admission {
@@ -299,11 +304,9 @@ impl App {
         }
         .start();
         let cluster = cluster.clone();
-        let mut loads = controller.loads();
         tokio::spawn(async move {
             while loads.changed().await.is_ok() {
-                let hash = loads.borrow_and_update().running_hash.clone();
-                cluster.set_config_hash(hash.unwrap_or_default());
+                publish_hashes(&cluster, &loads.borrow_and_update());
             }
         });
     }

@@ -49,19 +49,28 @@ pub(super) fn request(
     path: &str,
     timeout: Duration,
 ) -> Result<Response> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(send(server, key, method, path, timeout))
+}
+
+/// Like [`request`], in a runtime.
+pub(super) async fn send(
+    server: &str,
+    key: &ClusterKey,
+    method: Method,
+    path: &str,
+    timeout: Duration,
+) -> Result<Response> {
     let request = http::Request::builder().method(method).uri(format!("{}{path}", base_url(server)));
     let mut request = request.body(Bytes::new().into()).context("--server must be HOST:PORT or a URL")?;
     key.sign(&mut request)?;
     let options = ClientOptions { timeout: Some(timeout), ..ClientOptions::default() };
 
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(async {
-        let response = Client::new(&HttpClientConfig::default(), options)?.send(request).await;
-        let response =
-            response.map_err(|error| anyhow!("{error}; check that a collector is running at --server"))?;
+    let response = Client::new(&HttpClientConfig::default(), options)?.send(request).await;
+    let response =
+        response.map_err(|error| anyhow!("{error}; check that a collector is running at --server"))?;
 
-        let status = response.status();
-        let body = read_body(response, MAX_RESPONSE_BYTES).await?;
-        Ok(Response { status, text: String::from_utf8_lossy(&body).trim().to_owned() })
-    })
+    let status = response.status();
+    let body = read_body(response, MAX_RESPONSE_BYTES).await?;
+    Ok(Response { status, text: String::from_utf8_lossy(&body).trim().to_owned() })
 }

@@ -108,11 +108,105 @@ async fn port_in_use_fails_reload_until_it_is_free() {
         let in_use = TcpListener::bind(("127.0.0.1", new)).unwrap();
         collector.assert_rejects(&with_port(new), &format!("listen on 127.0.0.1:{new}")).await;
         assert!(is_listening(old), "{listener}");
-        assert_eq!(collector.get("/-/healthy").await.0, 500, "{listener}");
+        assert_eq!(collector.get("/-/healthy").await.0, 200, "{listener}");
         drop(in_use);
         collector.assert_accepts(&with_port(new)).await;
         assert!(is_listening(new) && !is_listening(old), "{listener}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rejected_reload_releases_what_its_new_components_have_opened() {
+    let directory = tempfile::tempdir().unwrap();
+    let collector = Collector::start(&directory, "").await;
+    let writer =
+        format!("loki.write \"x\" {{\nendpoint {{\nurl = \"http://127.0.0.1:{}\"\n}}\n}}\n", free_port());
+
+    for listener in LISTENERS {
+        let port = free_port();
+        let good = listener.replace("PORT", &port.to_string()) + &writer;
+        let bad = good.clone() + "local.file \"token\" { filename = \"/missing/token\" }";
+        collector.assert_rejects(&bad, "/missing/token").await;
+        assert!(!is_listening(port), "{listener}");
+
+        let in_use = TcpListener::bind(("127.0.0.1", port)).unwrap();
+        collector.assert_rejects(&good, "listen on").await;
+        drop(in_use);
+        collector.assert_accepts(&good).await;
+        collector.assert_accepts("").await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn http_block_without_its_password_leaves_the_listener_open() {
+    let directory = tempfile::tempdir().unwrap();
+    let collector = Collector::start(&directory, "").await;
+    let http = |password: &str| {
+        format!("http {{\nauth {{\nbasic {{\nusername = \"a\"\npassword = {password}\n}}\n}}\n}}\n")
+    };
+
+    collector.assert_rejects(&http("sys.env(\"NEVER_SET\")"), "reload.alloy:5:").await;
+    let from_file = http("local.file.p.content") + "local.file \"p\" { filename = \"/missing/password\" }";
+    collector.assert_rejects(&from_file, "/missing/password").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ready_waits_for_a_configuration_and_reports_its_rejection() {
+    let directory = tempfile::tempdir().unwrap();
+    let token = directory.path().join("token");
+    let node = Collector::start(&directory, "prometheus.exporter.self \"a\" { }").await;
+    let server = format!("--server={}", node.api);
+    let ready = async |config: &std::path::Path, flag: &str| {
+        run_command(&["ready", &server, "--config", config.to_str().unwrap(), flag]).await
+    };
+
+    let next = directory.path().join("next");
+    std::fs::write(&next, format!("local.file \"token\" {{ filename = {token:?} }}")).unwrap();
+    let (code, error) = ready(&next, "--timeout=1s").await;
+    assert!(code == Some(1) && error.contains("has other files"), "{error}");
+
+    std::fs::rename(next, &node.config).unwrap();
+    let (code, error) = ready(&node.config, "--timeout=1m").await;
+    assert!(
+        code == Some(1) && error.contains("rejects the configuration") && error.contains(".alloy:1:1"),
+        "{error}"
+    );
+    assert_eq!(ready(&node.config, "--revision=other").await, (Some(0), String::new()));
+
+    std::fs::write(token, "secret").unwrap();
+    wait_until("the watcher has retried", TIMEOUT, || async {
+        node.get("/api/v1/config/status").await.1.contains("\"error\":null")
+    })
+    .await;
+    assert_eq!(ready(&node.config, "--timeout=1s").await, (Some(0), String::new()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn job_that_loses_its_targets_is_a_problem_until_the_edit_is_undone() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(|_| build_response(200, "")).await;
+    let config = |label: &str| {
+        format!(
+            "discovery.relabel \"pods\" {{\ntargets = [{{__address__ = \"{}\", __meta_annotation_scrape = \"true\"}}]\n\
+             rule {{\nsource_labels = [\"__meta_annotation_{label}\"]\nregex = \"true\"\naction = \"keep\"\n}}\n}}\n\
+             prometheus.scrape \"pods\" {{\ntargets = discovery.relabel.pods.output\nforward_to = []\n}}\n",
+            server.address()
+        )
+    };
+    let node = Collector::start(&directory, &config("scrape")).await;
+    let contains = async |path: &str, text: &str| node.get(path).await.1.contains(text);
+    wait_until("the target is known", TIMEOUT, || contains("/api/v1/targets", "scrapeUrl")).await;
+
+    node.assert_accepts(&config("scrap")).await;
+    wait_until("the job is a problem", TIMEOUT, || contains("/api/v1/problems", "removed all targets")).await;
+    let effect = "targets of prometheus.scrape.pods from 1 to 0; changed discovery.relabel.pods";
+    assert!(contains("/api/v1/cluster/history", effect).await);
+
+    node.assert_accepts(&config("scrape")).await;
+    wait_until("the problem has ended", TIMEOUT, || async {
+        !contains("/api/v1/problems", "removed all targets").await
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

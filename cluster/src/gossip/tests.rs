@@ -38,6 +38,7 @@ impl Node {
         let record = watch::Sender::new(Record {
             version: "0.1.0".into(),
             config_hash: "abc".into(),
+            full_config_hash: "def".into(),
             placement: Version { epoch: 3, digest: u64::MAX },
             load: 7,
             zone: "north".into(),

@@ -114,6 +114,8 @@ pub(crate) struct Record {
     pub(crate) counter: u64,
     pub(crate) version: String,
     pub(crate) config_hash: String,
+    /// The hash of the configuration and its modules. Empty for release 1.3.0.
+    pub(crate) full_config_hash: String,
     /// The version of the placement table in use.
     pub(crate) placement: Placement,
     /// The total weight of the held keys: work per minute, in the units of the components.
@@ -149,6 +151,7 @@ impl Record {
             counter: 0,
             version: String::new(),
             config_hash: String::new(),
+            full_config_hash: String::new(),
             placement: Placement::default(),
             load: 0,
             zone: String::new(),

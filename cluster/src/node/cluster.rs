@@ -334,6 +334,11 @@ impl Cluster {
         self.command(Input::ConfigHash(hash.into()));
     }
 
+    /// Publishes the hash of the configuration and its modules, which only diagnostics compare.
+    pub fn set_full_config_hash(&self, hash: impl Into<String>) {
+        self.command(Input::FullConfigHash(hash.into()));
+    }
+
     /// Creates a component's claims in `domain`, a name that is the same on all nodes (the component ID). A
     /// domain has one claimant, so a second call evicts the first. Dropping the claims releases their keys.
     #[must_use]

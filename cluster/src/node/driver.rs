@@ -139,6 +139,7 @@ impl Driver {
             Input::Keys(input) => keys.receive(cx, input),
             Input::Leave(input) => leave.receive(cx, input, keys.held_targets()),
             Input::ConfigHash(hash) => cx.change_record(|record| record.config_hash = hash),
+            Input::FullConfigHash(hash) => cx.change_record(|record| record.full_config_hash = hash),
             Input::KeyIds(ids) => cx.change_record(|record| record.key_ids = Some(ids)),
             Input::Backlogs(backlogs) => cx.change_record(|record| record.backlogs = backlogs),
             Input::Tick => {

@@ -52,6 +52,8 @@ pub(super) enum Input {
     Leave(LeaveInput),
     /// The hash of the configuration, for peers to compare.
     ConfigHash(String),
+    /// Likewise, including the modules.
+    FullConfigHash(String),
     /// The cluster keys that the node has loaded.
     KeyIds(KeyIds),
     /// The queues that are behind.

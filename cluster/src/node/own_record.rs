@@ -8,7 +8,7 @@
 //! | `placement`, `load`, `targets`, `internal_keys`, `uncompared_keys` | `keys` |
 //! | `side`, `is_seed` | `majority` |
 //! | `left` | `leave` |
-//! | `config_hash`, `backlogs`, `key_ids` | The application |
+//! | `config_hash`, `full_config_hash`, `backlogs`, `key_ids` | The application |
 
 use crate::{
     membership::Record,

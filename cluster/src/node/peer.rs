@@ -24,6 +24,8 @@ pub struct Peer {
     pub version: String,
     /// The hash of its configuration, or empty if it has not published one.
     pub config_hash: String,
+    /// Likewise, including its modules. Release 1.3.0 publishes none.
+    pub full_config_hash: String,
     /// Whether it considers the cluster to have reached its minimum size.
     pub ready: bool,
     /// When its process started, by its own clock.
@@ -72,6 +74,7 @@ impl Peer {
             state: record.state,
             version: record.version.clone(),
             config_hash: record.config_hash.clone(),
+            full_config_hash: record.full_config_hash.clone(),
             ready: record.ready,
             started: UNIX_EPOCH + Duration::from_millis(record.identity.generation),
             placement: record.placement,

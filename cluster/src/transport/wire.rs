@@ -83,6 +83,8 @@ pub(crate) struct Node {
     /// The [`KeyId`] of a further cluster key.
     #[prost(uint32, optional, tag = "29")]
     pub(crate) secondary_key: Option<u32>,
+    #[prost(string, tag = "30")]
+    pub(crate) full_config_hash: String,
 }
 
 /// A list of [`QueueId`].
@@ -409,6 +411,7 @@ impl Node {
             counter: self.counter,
             version: sanitize(&self.version),
             config_hash: sanitize(&self.config_hash),
+            full_config_hash: sanitize(&self.full_config_hash),
             placement: Version { epoch: self.placement_epoch, digest: self.placement_digest },
             load: self.load,
             zone: sanitize(&self.zone),
@@ -441,6 +444,7 @@ impl From<&Record> for Node {
             counter: record.counter,
             version: record.version.clone(),
             config_hash: record.config_hash.clone(),
+            full_config_hash: record.full_config_hash.clone(),
             left: record.left,
             placement_epoch: record.placement.epoch,
             placement_digest: record.placement.digest,
@@ -494,6 +498,7 @@ mod tests {
             counter: 3,
             version: "0.1.0".into(),
             config_hash: "abc".into(),
+            full_config_hash: "def".into(),
             left: false,
             placement_epoch: 3,
             placement_digest: 4,

@@ -90,6 +90,9 @@ pub struct RunFlags {
         value_name = "LEVEL"
     )]
     pub stability_level: syntax::Stability,
+    /// Name of the deployment's version, such as a hash of the pod template, for `ready --revision`
+    #[arg(long, env = "COLLECTOR_REVISION", value_name = "TEXT")]
+    pub revision: Option<String>,
     /// Maximum time to wait for components to stop
     #[arg(long = "feature.component-shutdown-deadline", env = "COLLECTOR_FEATURE_COMPONENT_SHUTDOWN_DEADLINE", default_value = "10m",
           value_parser = go_duration, value_name = "DURATION")]

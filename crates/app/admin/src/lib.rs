@@ -30,7 +30,7 @@ pub use access::{AccessControl, AccessMode, AllowedHosts, sign_request};
 use access::{Caller, Right};
 pub use api::cardinality::Cardinality;
 pub use api::components::call_component;
-pub use api::configuration::{Flag, FlagSource};
+pub use api::configuration::{ConfigurationStatus, Flag, FlagSource};
 pub use api::dead_letters::DeadLetterStatus;
 pub use api::diagnosis::report as diagnosis;
 pub use api::duplicates::DuplicateScrapes;
@@ -203,6 +203,7 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/log/{*id}", get(components::log))
         .route("/api/v1/value/{*path}", get(ui::value_as_json))
         .route("/api/v1/config", get(configuration::get))
+        .route("/api/v1/config/status", get(configuration::status))
         .route("/api/v1/explain", get(api::diagnosis::get))
         .route("/api/v1/forwarding", get(api::forwarding::list))
         .route("/api/v1/problems", get(problems::list))

@@ -51,6 +51,8 @@ pub enum ErrorKind {
     PermissionDenied,
     /// The configuration is invalid. The diagnostic has the remedy.
     Configuration(Mistake),
+    /// A file or directory does not exist.
+    FileNotFound,
     /// Only the message describes the error.
     #[default]
     Other,
@@ -65,6 +67,7 @@ impl ErrorKind {
             io::ErrorKind::HostUnreachable => Self::HostUnreachable,
             io::ErrorKind::StorageFull => Self::DiskFull,
             io::ErrorKind::PermissionDenied => Self::PermissionDenied,
+            io::ErrorKind::NotFound => Self::FileNotFound,
             _ => Self::Other,
         }
     }

@@ -103,6 +103,18 @@ impl InstanceControl {
         self.setup.health.update_failure().is_some()
     }
 
+    /// Whether the instance has failed and will be replaced.
+    #[must_use]
+    pub fn has_failed(&self) -> bool {
+        self.setup.supervisor.has_failed()
+    }
+
+    /// Whether the component's exports come from a server, and so follow its arguments with a delay.
+    #[must_use]
+    pub fn defers_exports(&self) -> bool {
+        self.setup.defer_exports.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// The last arguments that the component accepted.
     #[must_use]
     pub fn accepted_arguments(&self) -> Option<Arc<dyn ErasedArguments>> {

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use component::{ComponentHttp, ErrorKind, Health, Services, Tap, Wiring};
+use component::{ComponentHttp, Health, Services, Tap, Wiring};
 use component::{EndpointReport, SourceReport};
 use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
@@ -29,6 +29,7 @@ use crate::plan::PlanRules;
 use crate::readiness::{self, MissingBlock};
 use crate::setting::{self, LoggingConfig, TracingConfig};
 use crate::source::Source;
+use crate::status::{LoadStatus, TargetCounts};
 
 /// The capacity of the command queue. Further callers wait.
 const COMMAND_QUEUE_CAPACITY: usize = 16;
@@ -57,23 +58,6 @@ pub struct Options {
 
 /// Extends the diagnostics of a load by advice about its source texts.
 pub type Review = fn(Diagnostics, &Sources) -> Diagnostics;
-
-/// The status of the last load.
-#[derive(Clone, Debug, Default)]
-pub struct LoadStatus {
-    /// The number of loads so far, including failed ones.
-    pub attempts: u64,
-    /// When the last load ended.
-    pub finished_at: Option<SystemTime>,
-    /// The SHA-256 of the last attempted configuration, or `None` if it could not be read.
-    pub attempted_hash: Option<String>,
-    /// The SHA-256 of the running configuration.
-    pub running_hash: Option<String>,
-    /// The error of the last load, if it failed.
-    pub error: Option<String>,
-    /// The kind of `error`.
-    pub error_kind: ErrorKind,
-}
 
 /// The handle to a running graph. Clones share the graph, and dropping the last one stops all components.
 #[derive(Clone)]
@@ -104,6 +88,7 @@ pub(crate) struct Shared {
     pub ledger: Ledger,
     pub data: Handle,
     pub review: OnceLock<Review>,
+    pub target_counter: OnceLock<Box<dyn Fn() -> TargetCounts + Send + Sync>>,
     /// The warnings that the review has added for the running configuration.
     pub lints: RwLock<Vec<crate::Notice>>,
 }
@@ -125,6 +110,7 @@ impl Controller {
             data: options.data.clone(),
             ledger: Ledger::default(),
             review: OnceLock::new(),
+            target_counter: OnceLock::new(),
             lints: RwLock::default(),
         });
         let wiring = Wiring::default();
@@ -154,12 +140,21 @@ impl Controller {
         self
     }
 
+    /// Sets the function that provides [`Change::targets_before`](crate::Change::targets_before). Only the first
+    /// call has an effect.
+    pub fn count_targets_with(&self, counter: impl Fn(&Self) -> TargetCounts + Send + Sync + 'static) {
+        let weak = Arc::downgrade(&self.shared);
+        let commands = self.commands.downgrade();
+        let count = move || Some(counter(&Self { shared: weak.upgrade()?, commands: commands.upgrade()? }));
+        self.shared.target_counter.get_or_init(|| Box::new(move || count().unwrap_or_default()));
+    }
+
     /// Replaces the running configuration and remembers its source for [`Controller::reload`]. Returns once
     /// new components have started and changes are applied. Removed components may still be shutting down.
     ///
     /// # Errors
-    /// Returns the errors in the configuration. Nothing has changed if this was the first load or the
-    /// structure is invalid. For other cases, see [`LoadError::Degraded`].
+    /// Returns the errors in the configuration. The previous one then keeps running, except after
+    /// [`LoadError::Degraded`].
     pub async fn load(&self, source: Source) -> Result<LoadReport, LoadError> {
         self.command(|reply| Command::Load(source, LoadTrigger::User, reply)).await?
     }
@@ -218,10 +213,10 @@ impl Controller {
         self.shared.status.subscribe()
     }
 
-    /// Returns the hexadecimal SHA-256 of the running configuration, or `None` if none is running yet.
+    /// Returns the hexadecimal SHA-256 of the running configuration and its modules, if one is running.
     #[must_use]
     pub fn config_hash(&self) -> Option<String> {
-        self.shared.status.borrow().running_hash.clone()
+        self.shared.status.borrow().full_hash.clone()
     }
 
     /// Returns a handle that does not keep the controller running.
@@ -246,6 +241,12 @@ impl Controller {
     pub fn components(&self) -> Vec<ComponentInfo> {
         let graph = self.graph();
         graph.listed().map(|node| ComponentInfo::from_node(&graph, node)).collect()
+    }
+
+    /// Returns the global IDs of all components, without custom ones.
+    #[must_use]
+    pub fn component_ids(&self) -> Vec<Arc<str>> {
+        self.graph().components().map(|node| node.id.clone()).collect()
     }
 
     /// Returns the arguments, blocks and components of the running configuration that have no effect.

@@ -23,11 +23,11 @@ pub enum LoadError {
     /// The configuration could not be read. The previous one keeps running.
     #[error(transparent)]
     Source(#[from] SourceError),
-    /// The configuration is invalid. The previous one keeps running.
+    /// The configuration is invalid, or one of its changes cannot run. The previous one keeps running.
     #[error("{0}")]
     Rejected(Findings),
-    /// The configuration replaced an older one, but some components could not be evaluated or updated. They
-    /// keep their last good arguments, or do not run if they have none.
+    /// The configuration is running, but a module or the `http` block keeps its last good version, or a
+    /// component has yet to apply its arguments.
     #[error("{0}")]
     Degraded(Findings),
     /// A changed file no longer has any components, as can happen after a full disk or a failed template. The

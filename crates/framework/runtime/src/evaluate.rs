@@ -1,7 +1,7 @@
 //! Evaluates a single node: builds its scope from its dependencies, decodes its arguments, and builds the
 //! component from its first valid arguments. This blocks the thread. [`crate::engine`] schedules evaluations.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,18 +11,19 @@ use std::time::Instant;
 use attribution::Account;
 use component::{ClassifiedError, ErasedArguments, Host, Registration, Services, Wiring, panic_message};
 use parking_lot::Mutex;
-use syntax::{Diagnostic, Diagnostics, Severity, Stability, Value, Warnings};
+use syntax::{Diagnostic, Diagnostics, Stability, Value, Warnings};
 use tokio::sync::Notify;
 use tracing::field::Empty;
 
+use crate::failure::{FailedStep, Failure};
 use crate::footprint;
 use crate::graph::{Graph, MissingExports, Node};
 use crate::live::InstanceState;
 use crate::metrics::Metrics;
-use crate::plan::{FindingCollector, Kind, ModuleValue, are_same_values, is_same_value, wrap_argument};
+use crate::plan::{Kind, ModuleValue, are_same_values, is_same_value, wrap_argument};
 use crate::restart::Restarts;
 use crate::secret_flow;
-use crate::setting::LoggingConfig;
+use crate::setting::{LoggingConfig, Setting};
 use crate::source_map::SourceMap;
 
 /// The components whose exports changed and whose dependants have not been queued yet. Changes of one
@@ -81,6 +82,13 @@ impl Logging {
         Self { on_change, last: Mutex::new(None) }
     }
 
+    /// Applies the arguments of a setting, if it is the `logging` block.
+    fn set_from(&self, arguments: &dyn ErasedArguments) {
+        if let Some(config) = arguments.as_any_ref().downcast_ref() {
+            self.set(config);
+        }
+    }
+
     /// Applies the settings if they have changed.
     pub fn set(&self, config: &LoggingConfig) {
         let mut last = self.last.lock();
@@ -121,6 +129,7 @@ pub(crate) enum EvaluationOutcome {
 
 /// Why an evaluation failed.
 pub(crate) struct EvaluationFailure {
+    pub step: FailedStep,
     /// The message for health and logs.
     pub reason: String,
     /// The diagnostics for the caller of the load. Empty if the cause was reported for another node.
@@ -128,10 +137,15 @@ pub(crate) struct EvaluationFailure {
 }
 
 impl EvaluationFailure {
+    /// Attributes the failure to its node.
+    pub fn of(self, node: Arc<Node>) -> Failure {
+        Failure { node, step: self.step, reason: self.reason, findings: self.findings }
+    }
+
     /// Masks the registered secrets, which components can quote in their errors.
     fn redacted(self) -> Self {
         let reason = syntax::mask_known_secrets(&self.reason).into_owned();
-        Self { reason, findings: self.findings.redacted(&syntax::Sources::new()) }
+        Self { step: self.step, reason, findings: self.findings.redacted(&syntax::Sources::new()) }
     }
 
     /// Cites the user's own lines if the configuration was converted.
@@ -139,13 +153,13 @@ impl EvaluationFailure {
         let generated = self.findings.to_string();
         let findings = map.relocate_all(self.findings);
 
-        Self { reason: self.reason.replacen(&generated, &findings.to_string(), 1), findings }
+        Self { step: self.step, reason: self.reason.replacen(&generated, &findings.to_string(), 1), findings }
     }
 }
 
 impl From<Diagnostics> for EvaluationFailure {
     fn from(findings: Diagnostics) -> Self {
-        Self { reason: findings.to_string(), findings }
+        Self { step: FailedStep::Arguments, reason: findings.to_string(), findings }
     }
 }
 
@@ -174,30 +188,26 @@ impl From<BuildFailure> for ClassifiedError {
 /// The outcome of evaluating a whole graph.
 #[derive(Default)]
 pub(crate) struct GraphEvaluation {
-    pub findings: Diagnostics,
+    pub warnings: Diagnostics,
+    pub failures: Vec<Failure>,
     /// The pending updates: each node with its new arguments.
     pub updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>,
     /// The nodes whose definitions or items differ from those that the graph was built with.
     pub needs_replan: Vec<Arc<str>>,
-    /// The first build error in the content of each import component, by import ID.
-    pub failed: HashMap<Arc<str>, String>,
-}
-
-/// Whether an evaluation belongs to the first load of the process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LoadKind {
-    First,
-    Subsequent,
 }
 
 impl Evaluator {
-    /// Evaluates all nodes in order, continuing after errors. During the first load, errors in content from a
-    /// server are downgraded to warnings.
-    pub fn evaluate_all(&self, graph: &Graph, load: LoadKind) -> GraphEvaluation {
+    /// Evaluates all nodes in order, continuing after errors.
+    pub fn evaluate_all(&self, graph: &Graph) -> GraphEvaluation {
         let _span = tracing::info_span!(target: "trace", "GraphEvaluate").entered();
+        // A block whose arguments are unchanged does not apply them again.
+        match graph.nodes().iter().find(|node| matches!(node.kind, Kind::Setting(Setting::Logging))) {
+            Some(node) => node.live.arguments().iter().for_each(|last| self.logging.set_from(&**last)),
+            None => self.logging.set(&LoggingConfig::default()),
+        }
+
         let warnings = Warnings::new();
         let mut evaluation = GraphEvaluation::default();
-        let mut collector = FindingCollector::default();
         for node in graph.nodes() {
             match self.evaluate(graph, node, EvaluationTrigger::Load, &warnings) {
                 EvaluationOutcome::Done | EvaluationOutcome::ValueChanged | EvaluationOutcome::Awaiting => {}
@@ -209,39 +219,10 @@ impl Evaluator {
                 EvaluationOutcome::Built => {}
                 EvaluationOutcome::NeedsReplan => evaluation.needs_replan.push(node.id.clone()),
                 EvaluationOutcome::Changed(arguments) => evaluation.updates.push((node.clone(), arguments)),
-                EvaluationOutcome::Failed(EvaluationFailure { reason, findings }) => {
-                    // A load without errors succeeds, so nothing else reports that the component is missing.
-                    let is_component = matches!(node.kind, Kind::Component(_));
-                    if is_component && !findings.has_errors() && node.live.control().is_none() {
-                        tracing::error!(component_id = &*node.id, error = reason, "component is not running");
-                    }
-
-                    let origin = node.module.origin.as_ref();
-                    let is_warning_only = origin.is_some() && load == LoadKind::First;
-                    // Always fail the reload here, or a user who changed a password would assume that the old
-                    // one is revoked.
-                    let keeps_old_credentials =
-                        load == LoadKind::Subsequent && *node.id == *crate::setting::HTTP;
-                    let severity = |diagnostic: &Diagnostic| match (is_warning_only, keeps_old_credentials) {
-                        (true, _) => Severity::Warning,
-                        (_, true) => Severity::Error,
-                        _ => diagnostic.severity,
-                    };
-                    let findings = findings.into_iter();
-                    collector.add(
-                        &node.scope,
-                        findings
-                            .map(|diagnostic| Diagnostic { severity: severity(&diagnostic), ..diagnostic }),
-                    );
-                    if let Some(origin) = origin {
-                        evaluation.failed.entry(origin.clone()).or_insert(reason);
-                    }
-                }
+                EvaluationOutcome::Failed(failure) => evaluation.failures.push(failure.of(node.clone())),
             }
         }
-        evaluation.findings = collector.finish();
-        evaluation.findings.extend(warnings.take());
-        evaluation.findings.sort_by_position();
+        evaluation.warnings.extend(warnings.take());
         evaluation
     }
 
@@ -408,9 +389,7 @@ impl Evaluator {
         match node.kind {
             Kind::Component(_) => EvaluationOutcome::Changed(arguments),
             Kind::Setting(_) => {
-                if let Some(config) = arguments.as_any_ref().downcast_ref() {
-                    self.logging.set(config);
-                }
+                self.logging.set_from(&*arguments);
                 EvaluationOutcome::Done
             }
             Kind::Argument | Kind::Export => {
@@ -503,12 +482,18 @@ fn are_same_arguments(old: &dyn ErasedArguments, new: &dyn ErasedArguments) -> b
 /// Reports an error without its own position at the block's header.
 fn failure_at_block(node: &Node, reason: ClassifiedError) -> EvaluationFailure {
     let cause = reason.context("Failed to build component");
-    Diagnostics::from(Diagnostic::caused_by(node.block.file(), node.block.header_span(), cause)).into()
+    let findings =
+        Diagnostics::from(Diagnostic::caused_by(node.block.file(), node.block.header_span(), cause));
+    EvaluationFailure { step: FailedStep::Build, ..findings.into() }
 }
 
 /// Builds the failure for a node whose dependency was never built. That error is reported for the dependency,
 /// but this node's own structural errors can be reported now.
 fn missing_dependency_failure(node: &Node, missing: &str) -> EvaluationFailure {
     let findings = syntax::check(node.kind.schema(), &node.block.body);
-    EvaluationFailure { reason: format!("references {missing}, which could not be built"), findings }
+    EvaluationFailure {
+        step: FailedStep::Dependency,
+        reason: format!("references {missing}, which could not be built"),
+        findings,
+    }
 }

@@ -83,6 +83,13 @@ pub(crate) enum MissingExports {
     Pending(Arc<str>),
 }
 
+impl MissingExports {
+    pub fn id(&self) -> &str {
+        let (Self::NotBuilt(id) | Self::Pending(id)) = self;
+        id
+    }
+}
+
 impl Graph {
     /// Creates the graph for a plan that replaces `old`.
     pub fn from_plan(plan: Vec<PlannedNode>, sources: Sources, secrets: Secrets, old: &Self) -> Self {

@@ -32,6 +32,8 @@ pub(crate) struct LiveState(Mutex<State>, FootprintCell, SecretState);
 struct State {
     /// The arguments of the last successful evaluation.
     arguments: Option<Arc<dyn ErasedArguments>>,
+    /// The arguments before those, until the component gets its update.
+    replaced_arguments: Option<Arc<dyn ErasedArguments>>,
     /// The dependency exports that the last evaluation used, if it succeeded.
     inputs: Option<Vec<Value>>,
     /// The last published exports, or `None` before the component is built.
@@ -57,6 +59,7 @@ impl Default for State {
         let created = Health::now(HealthState::Unknown, "component created");
         Self {
             arguments: None,
+            replaced_arguments: None,
             inputs: None,
             exports: None,
             waiting_for: None,
@@ -197,9 +200,27 @@ impl LiveState {
         let mut state = self.0.lock();
         state.waiting_for = None;
         if arguments.is_some() {
-            state.arguments = arguments;
+            let replaced = std::mem::replace(&mut state.arguments, arguments);
+            state.replaced_arguments = replaced.filter(|_| state.instance.is_some());
         }
         state.evaluation.set(HealthState::Healthy, "component evaluated".to_owned());
+    }
+
+    /// Restores the arguments that the component runs with, instead of sending it the new ones.
+    pub fn withdraw_arguments(&self) {
+        let mut state = self.0.lock();
+        state.arguments = state.replaced_arguments.take().or_else(|| state.arguments.take());
+    }
+
+    /// Whether the node does not run as configured. What a component reports about its backends does not count.
+    pub fn is_broken(&self) -> bool {
+        let last = self.last();
+        let is_unevaluated = self.0.lock().evaluation.state == HealthState::Unhealthy;
+        let has_failed = self.control().is_some_and(|control| control.has_failed());
+        is_unevaluated
+            || has_failed
+            || last.is_rejected
+            || matches!(last.instance_state, InstanceState::Exited | InstanceState::Failed)
     }
 
     /// Records the dependency exports that the last good arguments were evaluated with, or `None` during an
@@ -368,7 +389,9 @@ impl LiveState {
     pub fn send_arguments(&self, arguments: Arc<dyn ErasedArguments>) {
         let mut state = self.0.lock();
         (state.updated_at, state.fallback) = (Some(Instant::now()), None);
+        let replaced = state.replaced_arguments.take();
         drop(state);
+        drop(replaced);
         if let Some(control) = self.control() {
             control.update(arguments);
         }
@@ -386,6 +409,11 @@ impl LiveState {
         instance.stopping = true;
         instance.control.stop(reason);
         instance.task.clone()
+    }
+
+    /// The run loop, if it was signalled to stop.
+    pub fn stopping_task(&self) -> Option<Task> {
+        self.0.lock().instance.as_ref().filter(|instance| instance.stopping)?.task.clone()
     }
 
     /// The run loop, if it was started.

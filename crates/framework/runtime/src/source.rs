@@ -190,7 +190,10 @@ impl Source {
     }
 
     /// Reads the path of an import. Pipes are rejected, because imports are reread and a pipe may never end.
-    pub(crate) fn read_imported(path: &Path) -> Result<Self, SourceError> {
+    ///
+    /// # Errors
+    /// See [`Source::read`].
+    pub fn read_imported(path: &Path) -> Result<Self, SourceError> {
         let kind = fs::metadata(path).map_err(|error| io_error(path, error))?;
         if !kind.is_file() && !kind.is_dir() {
             return Err(io_error(path, io::Error::other("it is neither a file nor a directory")));

@@ -50,7 +50,7 @@ impl WatchTiming {
 }
 
 /// Watches the file or directory of `source`, and loads it whenever its content differs from the last attempt
-/// of `controller`. A file without components never replaces one that has some.
+/// of `controller`. A failed load is retried with a backoff. A file without components never replaces one that has some.
 ///
 /// The task ends when the controller is shut down or its last handle is dropped, or immediately if there is
 /// nothing to watch.
@@ -119,9 +119,10 @@ impl ConfigWatcher {
         match read {
             Ok(source) => {
                 self.last_read_error = None;
-                if controller.loads().borrow().attempted_hash.as_deref() != Some(source.hash())
-                    && self.should_load(&source)
-                {
+                let status = controller.loads().borrow().clone();
+                let is_changed = status.attempted_hash.as_deref() != Some(source.hash());
+                let is_retry_due = status.retry_at.is_some_and(|due| due <= Instant::now());
+                if (is_changed || is_retry_due) && self.should_load(&source) {
                     load(controller, source, &self.path).await;
                 }
             }
@@ -154,7 +155,12 @@ impl ConfigWatcher {
 
 async fn load(controller: &Controller, source: Source, path: &Path) {
     let config = path.display().to_string();
+    let attempts = || controller.loads().borrow().attempts;
+    let attempts_before = attempts();
     let outcome = controller.load_changed(source).await;
+    if attempts() == attempts_before {
+        return; // A retry has failed with the error that is already logged.
+    }
     log_reload_warnings(&outcome, &config, None);
 
     match outcome {
@@ -200,7 +206,7 @@ pub(crate) fn watch_dirs(path: &Path) -> BTreeSet<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::{LoadStatus, Options};
+    use crate::{LoadStatus, Options};
     use component::{
         BuildError, Component, Context, NoExports, Registration, Replicas, RunError, Services, Setup,
     };
@@ -372,6 +378,19 @@ mod tests {
         sleep(POLLING_ONLY.poll * 5).await;
         assert_eq!(fixture.loads.borrow().attempts, 2);
         fixture.replace_config("logging {\n}");
+        assert_eq!(fixture.next_load_status().await.error, None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failed_load_is_retried_without_a_change() {
+        let mut fixture = Fixture::start(POLLING_ONLY, plain_file).await;
+        let module = fixture.dir().join("module");
+        fixture.replace_config(&format!("import.file \"m\" {{ filename = {module:?} }}"));
+        assert!(fixture.next_load_status().await.error.is_some());
+
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(fixture.loads.borrow().attempts, 2);
+        fs::write(module, "").unwrap();
         assert_eq!(fixture.next_load_status().await.error, None);
     }
 

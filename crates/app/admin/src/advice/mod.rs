@@ -12,6 +12,11 @@ pub(crate) const DEAD_END: &str = "The data of a source ends at this component, 
      it. Compare the component's rules with its input; a relabeling regex must match the whole value. If \
      this is intended, add the comment // collector:allow-no-output inside the component's block.";
 
+/// The advice for a job that has lost its targets through a reload.
+pub(crate) const EMPTIED_JOB: &str = "Undo the edit, or find the rule that drops a target with `collector \
+     explain`. If this is intended, remove the job, or add the comment // collector:allow-no-output inside its \
+     block.";
+
 /// The advice for a scrape that several nodes send alike.
 pub(crate) const DUPLICATE_SCRAPE: &str = "If the target is local to each node, give it an instance label that \
      names the node. Otherwise, add clustering { enabled = true } to the component: the nodes do not share it \
@@ -132,7 +137,7 @@ pub(crate) const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
         ErrorKind::PermissionDenied => "Permission denied. Check the access rights of the collector's user.",
         // The message of the handshake error already names the setting.
         ErrorKind::NotTls => return None,
-        ErrorKind::Configuration(_) | ErrorKind::Other => return None,
+        ErrorKind::Configuration(_) | ErrorKind::FileNotFound | ErrorKind::Other => return None,
     };
 
     Some(advice)

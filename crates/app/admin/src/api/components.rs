@@ -107,7 +107,7 @@ pub async fn peers(State(api): State<Api>) -> Json<Value> {
             json!([{ "name": &*api.name, "addr": "", "isSelf": true, "state": "participant", "version": crate::VERSION, "clustered": false }]),
         );
     };
-    let peers = cluster.peers();
+    let peers = super::configuration::comparable_peers(cluster);
     let majority_hash = majority_config_hash(&peers);
     let entry = peers.iter().map(|peer| {
         let mut entry = json!({

@@ -1,5 +1,8 @@
 //! `/api/v1/config`: the running configuration and the flags of any node, with secrets masked.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
@@ -47,10 +50,26 @@ pub(crate) struct SourceFile {
 pub(crate) struct NodeConfiguration {
     pub node: String,
     pub version: String,
-    /// The hash of the unmasked configuration, without imported modules. `None` if none is running.
+    /// The hash of the unmasked configuration and its modules. `None` if none is running.
     pub hash: Option<String>,
     pub flags: Vec<Flag>,
     pub files: Vec<SourceFile>,
+}
+
+/// The files that a node has last tried to load, and the outcome.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ConfigurationStatus {
+    /// The node's name.
+    pub node: String,
+    /// The value of `--revision`, or empty.
+    pub revision: String,
+    /// The hash of the file or directory, without modules. `None` if it could not be read.
+    pub source_hash: Option<String>,
+    /// The hashes of the imported files and directories.
+    pub imports: BTreeMap<PathBuf, String>,
+    /// Why they are not running, or not completely.
+    pub error: Option<String>,
 }
 
 /// Why another node's configuration is missing.
@@ -116,6 +135,32 @@ pub(crate) async fn get(State(api): State<Api>, Query(query): Query<Configuratio
         }
     };
     respond_on_data_runtime(&data, response).await
+}
+
+/// Handles `/api/v1/config/status`.
+pub(crate) async fn status(State(api): State<Api>) -> Response {
+    let load = api.controller.loads().borrow().clone();
+    let revision = api.flags.iter().find(|flag| flag.name == "revision");
+    let status = ConfigurationStatus {
+        node: api.name.to_string(),
+        revision: revision.map(|flag| flag.value.clone()).unwrap_or_default(),
+        source_hash: load.attempted_hash,
+        imports: load.attempted_imports,
+        error: load.error,
+    };
+    Json(success(json!(status), Vec::new())).into_response()
+}
+
+/// Returns the members of a cluster with comparable configuration hashes. These include the modules, unless a
+/// node publishes no such hash.
+pub(crate) fn comparable_peers(cluster: &cluster::Cluster) -> Vec<cluster::Peer> {
+    let mut peers = cluster.peers().to_vec();
+    if peers.iter().all(|peer| peer.config_hash.is_empty() || !peer.full_config_hash.is_empty()) {
+        for peer in &mut peers {
+            peer.config_hash.clone_from(&peer.full_config_hash);
+        }
+    }
+    peers
 }
 
 /// Returns this node's configuration.

@@ -26,6 +26,8 @@ use source_rules::SourceRuleMonitor;
 use streams::StreamMonitor;
 use targets::TargetMonitor;
 
+pub(crate) use reading::ALLOW_NO_OUTPUT;
+
 /// The interval between two readings of the components' counters.
 const READING_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a filter may forward nothing before it is reported, unless its input needs more time. It spans

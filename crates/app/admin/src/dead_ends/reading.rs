@@ -13,7 +13,7 @@ use crate::topology::{self, ItemKind, Topology};
 
 /// The text of the comment with which a user declares that a component may send nothing. An argument would
 /// make the configuration invalid for Alloy.
-const ALLOW_NO_OUTPUT: &str = "collector:allow-no-output";
+pub(crate) const ALLOW_NO_OUTPUT: &str = "collector:allow-no-output";
 
 /// The components that drop items by the user's rules.
 const FILTERS: [&str; 5] =

@@ -33,7 +33,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
             parts: vec![summary, Part::Code("command", vec![text(command)])],
         };
     };
-    let peers = cluster.peers();
+    let peers = crate::api::configuration::comparable_peers(cluster);
     let mean = peers.iter().map(|peer| peer.load).sum::<u64>() as f64 / peers.len().max(1) as f64;
     let ((stats, warnings), (moves, _)) = tokio::join!(figures::cluster_wide(api), moves::cluster_wide(api));
     let notes =

@@ -71,13 +71,14 @@ fn short_hash(hash: &str) -> String {
 
 /// Lists how each other node differs from this one.
 fn nodes_table(api: &Api, local: &NodeConfiguration, flags: &HashMap<String, Vec<Flag>>) -> Table {
-    let peers = api.cluster.as_ref().map(|cluster| cluster.peers()).unwrap_or_default();
+    let peers = api.cluster.as_ref().map(configuration::comparable_peers).unwrap_or_default();
+    let own_hash = peers.iter().find(|peer| peer.is_self).map(|peer| &*peer.config_hash);
     let mut rows = Vec::new();
 
     for peer in peers.iter().filter(|peer| !peer.is_self) {
         let configuration = match &*peer.config_hash {
             "" => Inline::Muted("unknown".to_owned()),
-            hash if Some(hash) == local.hash.as_deref() => Inline::Text("same".to_owned()),
+            hash if Some(hash) == own_hash => Inline::Text("same".to_owned()),
             hash => Inline::Alert(format!("differs: {}", short_hash(hash))),
         };
         let differing_flags = match flags.get(&peer.name).map(|flags| differing_flags(&local.flags, flags)) {

@@ -203,6 +203,14 @@ impl TargetRegistry {
         series
     }
 
+    /// Returns the number of targets that each component knows, by its ID.
+    #[must_use]
+    pub fn known_counts(&self) -> Vec<(String, usize)> {
+        let sources = self.sources.read().clone();
+        let first_replicas = sources.into_iter().filter(|(id, _)| domain_without_rank(id) == id.as_str());
+        first_replicas.map(|(id, source)| (id, source.counts().1)).collect()
+    }
+
     /// Returns the number of targets that this node scrapes, and the number that it knows.
     #[must_use]
     pub fn counts(&self) -> (usize, usize) {

@@ -4,11 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use component::{ClassifiedError, SourceStatus};
-use syntax::{Diagnostic, Diagnostics};
+use component::ClassifiedError;
+use syntax::Diagnostic;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Engine, imports};
+use super::Engine;
+use crate::failure::{FailedStep, Failure};
 
 /// How long a reload waits for components to apply their arguments.
 pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
@@ -17,11 +18,11 @@ pub(super) const CONFIRM_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_DEPTH: usize = 8;
 
 impl Engine {
-    /// Returns the errors of the components that did not apply their newest arguments by `deadline`.
+    /// Returns the failures of the components that did not apply their newest arguments by `deadline`.
     ///
     /// An update can change exports, and with them the arguments of other components, such as the certificate
     /// that a `local.file` provides. Errors of those components count as well.
-    pub(super) async fn confirm(&mut self, deadline: Instant) -> Diagnostics {
+    pub(super) async fn confirm(&mut self, deadline: Instant) -> Vec<Failure> {
         let mut evaluations = BTreeMap::new();
         let mut rejections = self.rejections(deadline).await;
         for _ in 0..MAX_DEPTH {
@@ -36,37 +37,31 @@ impl Engine {
             }
             rejections = self.rejections(deadline).await;
         }
-        let mut errors = Diagnostics::new();
-        for (index, reason) in rejections {
-            let node = &self.graph.nodes()[index];
-            let cause = reason.context(format_args!("Failed to update component {}", node.id));
-            if let Some(import) = node.module.origin.as_ref().and_then(|origin| self.graph.get(origin)) {
-                imports::report_status(import, SourceStatus::Rejected(cause.message.clone()));
-            }
-            errors.push(Diagnostic::caused_by(node.block.file(), node.block.header_span(), cause));
-        }
-        for findings in evaluations.into_values() {
-            let (evaluation_errors, _warnings) = Diagnostics::split(findings);
-            errors.extend(evaluation_errors);
-        }
-        errors
+        rejections.extend(evaluations.into_values().flatten());
+        rejections
     }
 
-    /// Waits for all pending updates. Returns the position of each node whose update failed, and the reason.
-    async fn rejections(&self, deadline: Instant) -> Vec<(usize, ClassifiedError)> {
+    /// Waits for all pending updates. Returns those that have failed.
+    async fn rejections(&self, deadline: Instant) -> Vec<Failure> {
         let mut rejections = Vec::new();
-        for (index, node) in self.graph.nodes().iter().enumerate() {
+        for node in self.graph.nodes() {
             let Some(control) = node.live.control() else { continue };
-            let applied = timeout_at(deadline, control.applied()).await.unwrap_or_else(|_| {
-                Err(format!(
-                    "the component is busy and has not applied its arguments within {CONFIRM_TIMEOUT:?}; \
+            let (step, reason) = match timeout_at(deadline, control.applied()).await {
+                Ok(Ok(())) => continue,
+                Ok(Err(reason)) => (FailedStep::Update, reason),
+                Err(_) => (
+                    FailedStep::Confirmation,
+                    ClassifiedError::from(format!(
+                        "the component is busy and has not applied its arguments within {CONFIRM_TIMEOUT:?}; \
                      reload again to check the result"
-                )
-                .into())
-            });
-            if let Err(reason) = applied {
-                rejections.push((index, reason));
-            }
+                    )),
+                ),
+            };
+
+            let cause = reason.context(format_args!("Failed to update component {}", node.id));
+            let reason = cause.message.clone();
+            let findings = Diagnostic::caused_by(node.block.file(), node.block.header_span(), cause).into();
+            rejections.push(Failure { node: node.clone(), step, reason, findings });
         }
         rejections
     }

@@ -1,33 +1,45 @@
-//! Loads a configuration: plans it, evaluates it and switches from the old graph to the new one.
+//! Starts loads and publishes their outcome.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use component::{ErasedArguments, ErrorKind, SourceStatus, Stop};
-use futures_util::future::join_all;
-use syntax::Diagnostics;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout};
+use component::{ErrorKind, SourceStatus};
+use tokio::time::Instant;
 
-use super::confirm::CONFIRM_TIMEOUT;
-use super::planning::PlanOutcome;
-use super::wiring::Rewired;
-use super::{Engine, LoadTrigger, RemovedComponents, imports};
-use crate::drain::{abort, drain};
+use super::apply::is_local_import;
+use super::{Engine, LoadTrigger, imports};
 use crate::error::{Findings, LoadError, LoadReport};
-use crate::evaluate::{GraphEvaluation, LoadKind};
-use crate::graph::{Graph, Node};
-use crate::live::Task;
-use crate::module::Module;
+use crate::import::ImportedFile;
 use crate::notices;
-use crate::plan::{Kind, Plan, PlannedNode};
-use crate::setting::{LoggingConfig, Setting};
 use crate::source::{Source, SourceError};
 use crate::source_map::SourceMap;
+use crate::status::{Change, full_hash};
 
-/// How long new components wait for removed ones that may hold the same resource, such as a port or
-/// directory.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The first delay before a failed source is loaded again. It is below the watcher's polling interval.
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(5);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(60);
+/// Applies after a switch was undone, because each such attempt disturbs the changed components.
+const MAX_DISRUPTIVE_RETRY_DELAY: Duration = Duration::from_secs(600);
+
+/// The backoff for a source that keeps failing.
+#[derive(Default)]
+pub(super) struct Retry {
+    delay: Duration,
+    is_disruptive: bool,
+}
+
+impl Retry {
+    pub fn switched_back(&mut self) {
+        self.is_disruptive = true;
+    }
+
+    fn next(&mut self) -> Instant {
+        let is_disruptive = std::mem::take(&mut self.is_disruptive);
+        let limit = if is_disruptive { MAX_DISRUPTIVE_RETRY_DELAY } else { MAX_RETRY_DELAY };
+        self.delay = (self.delay * 2).clamp(MIN_RETRY_DELAY, limit);
+        Instant::now() + self.delay
+    }
+}
 
 impl Engine {
     /// Reads the last source again and loads it.
@@ -62,29 +74,72 @@ impl Engine {
         self.shared.metrics.evaluating.set(1.0);
         self.wait_for_evaluations().await;
         self.source = Some(source.clone());
-        let hash = source.hash().to_owned();
+        let hash = Some(source.hash().to_owned());
         let map = source.map().clone();
+
         let mut outcome = self.replace(source, trigger).await;
         self.review(&mut outcome, &map).await;
-        match outcome {
-            Ok(_) => {
-                self.replan_error = None;
-                self.shared.metrics.record_successful_load();
-            }
-            Err(_) => self.shared.metrics.record_failed_load(),
+        if outcome.is_ok() {
+            self.replan_error = None;
         }
-        let is_applied = outcome.as_ref().map_or_else(LoadError::is_applied, |_| true);
-        self.shared.status.send_modify(|status| {
+        self.record(hash, outcome.as_ref().err(), trigger);
+        outcome
+    }
+
+    /// Publishes the outcome of a load, unless it only repeats a failure without being requested.
+    fn record(&mut self, hash: Option<String>, error: Option<&LoadError>, trigger: LoadTrigger) {
+        let message = error.map(ToString::to_string);
+        let is_same = {
+            let status = self.shared.status.borrow();
+            status.attempted_hash == hash && status.error.is_some() && message.is_some()
+        };
+        if !is_same {
+            self.retry.delay = Duration::ZERO;
+        }
+        let retry_at = error.map(|_| self.retry.next());
+
+        self.shared.status.send_if_modified(|status| {
+            status.retry_at = retry_at;
+            status.attempted_imports.clone_from(&self.attempted_imports);
+            if is_same && status.error == message && trigger != LoadTrigger::User {
+                return false;
+            }
+
+            match error {
+                None => self.shared.metrics.record_successful_load(),
+                Some(_) => self.shared.metrics.record_failed_load(),
+            }
+            if error.is_none_or(LoadError::is_applied) {
+                status.running_hash.clone_from(&hash);
+            }
             status.attempts += 1;
             status.finished_at = Some(SystemTime::now());
-            status.attempted_hash = Some(hash.clone());
-            status.error = outcome.as_ref().err().map(ToString::to_string);
-            status.error_kind = outcome.as_ref().err().map_or(ErrorKind::Other, LoadError::kind);
-            if is_applied {
-                status.running_hash = Some(hash);
-            }
+            status.attempted_hash = hash;
+            status.error = message;
+            status.error_kind = error.map_or(ErrorKind::Other, LoadError::kind);
+            true
         });
-        outcome
+    }
+
+    /// Remembers the files that a plan has read, for the status of its load.
+    pub(super) fn read_imports(&mut self, files: &[ImportedFile]) {
+        let hashes = files.iter().filter_map(|file| Some((file.path.clone(), file.hash.clone()?)));
+        self.attempted_imports = hashes.collect();
+    }
+
+    /// Records that the graph of `source` is running. Subscribers learn of a load when it is recorded.
+    pub(super) fn set_running(&mut self, source: &Source, change: Option<Change>, trigger: LoadTrigger) {
+        let hash = Some(full_hash(source, &self.graph));
+        self.running = Some(source.clone());
+
+        self.shared.status.send_if_modified(|status| {
+            let is_changed = status.full_hash != hash;
+            if let Some(change) = change.filter(|_| is_changed || trigger == LoadTrigger::User) {
+                status.change = Some(Arc::new(change));
+            }
+            status.full_hash = hash;
+            is_changed && trigger == LoadTrigger::Content
+        });
     }
 
     /// Applies the controller's [`Review`](crate::Review) to the findings of a load.
@@ -117,10 +172,12 @@ impl Engine {
         let changed = std::mem::take(&mut self.needs_replan);
         let Some(source) = self.running.clone() else { return };
         self.wait_for_evaluations().await;
-        match self.replace(source, LoadTrigger::Content).await {
+        let outcome = self.replace(source, LoadTrigger::Content).await;
+        self.record_changed_files(outcome.as_ref().err());
+
+        match outcome {
             Ok(report) => {
                 self.replan_error = None;
-                self.clear_load_error();
                 tracing::info!(components = report.components, "applied changed imports or foreach items");
             }
             Err(LoadError::Stopped) => {}
@@ -140,123 +197,23 @@ impl Engine {
         }
     }
 
-    /// Clears the error of the last load, if it applied to the running configuration.
-    fn clear_load_error(&self) {
-        let is_cleared = self.shared.status.send_if_modified(|status| {
-            let is_running = status.attempted_hash.is_some() && status.attempted_hash == status.running_hash;
-            is_running && status.error.take().is_some()
-        });
-        if is_cleared {
-            self.shared.metrics.record_successful_load();
+    /// Records a replan as a load if it has read other files or has resolved an error. The status of a
+    /// rejected source stays, because the replan has used the running one.
+    fn record_changed_files(&mut self, error: Option<&LoadError>) {
+        let status = self.shared.status.borrow().clone();
+        if status.attempted_hash != status.running_hash {
+            return;
         }
-    }
 
-    async fn replace(&mut self, source: Source, trigger: LoadTrigger) -> Result<LoadReport, LoadError> {
-        let PlanOutcome { plan, rejected } = self.plan(&source).await?;
-        let Plan { nodes, mut warnings, sources, secrets, files } = plan;
-        let map = source.map().clone();
-        let findings =
-            |diagnostics| Findings { diagnostics: map.relocate_all(diagnostics), sources: sources.clone() };
-        if trigger == LoadTrigger::Watch
-            && let Some(file) = self.find_emptied_file(&source, &nodes)
-        {
-            return Err(LoadError::Emptied { file });
+        // Content from a server has the health of its import instead.
+        let has_rejected_file =
+            self.graph.nodes().iter().any(|node| {
+                node.rejection.is_some() && is_local_import(node.kind, node.is_static, &node.module)
+            });
+        let error = error.filter(|_| has_rejected_file);
+        if status.attempted_imports != self.attempted_imports || status.error.is_some() != error.is_some() {
+            self.record(status.running_hash, error, LoadTrigger::Content);
         }
-        self.wait_for_reused_ids(&nodes).await;
-        if !nodes.iter().any(|node| matches!(node.kind, Kind::Setting(Setting::Logging))) {
-            self.evaluator.logging.set(&LoggingConfig::default());
-        }
-        let graph = Arc::new(Graph::from_plan(nodes, sources.clone(), secrets, &self.graph));
-        let evaluator = self.evaluator.clone();
-        let evaluated = graph.clone();
-        let is_first = self.running.is_none();
-        let load = if is_first { LoadKind::First } else { LoadKind::Subsequent };
-        let GraphEvaluation { findings: evaluation_findings, updates, needs_replan, failed } = self
-            .run_blocking(move || {
-                // Collect the notices here, because that is slow for thousands of nodes.
-                evaluated.notices();
-                evaluator.evaluate_all(&evaluated, load)
-            })
-            .await?;
-        let plan_warnings = warnings.clone();
-        warnings.extend(evaluation_findings);
-        warnings.sort_by_position();
-        if warnings.has_errors() && is_first {
-            return Err(LoadError::Rejected(findings(warnings)));
-        }
-        notices::log_added(self.graph.notices(), graph.notices());
-        let components = graph.components().count();
-        let removed = self.graph.removed_by(&graph);
-        let removes_components = removed.iter().any(|node| matches!(node.kind, Kind::Component(_)));
-        let update_count = updates.len();
-        self.switch_graph(graph.clone(), removed, updates).await;
-        self.running = Some(source);
-        self.needs_replan.extend(needs_replan);
-        self.imports.watch(files);
-        self.imports.report_and_cache(&self.graph, &self.evaluator.storage, &failed);
-        let deadline = Instant::now() + CONFIRM_TIMEOUT;
-        let update_errors = if is_first { Diagnostics::new() } else { self.confirm(deadline).await };
-        let may_have_freed_resources = removes_components || update_count > update_errors.len();
-        warnings.extend(update_errors);
-        if may_have_freed_resources && warnings.has_errors() && Instant::now() < deadline {
-            // A removed or updated component may have held a resource that another one needs, such as a port.
-            warnings = plan_warnings;
-            warnings.extend(self.evaluate_again(graph).await?);
-            warnings.extend(self.confirm(deadline).await);
-        }
-        self.notify_wired();
-        // A busy component may apply its arguments after the deadline.
-        if Instant::now() >= deadline {
-            self.rewired = Some(Rewired::Overdue);
-        }
-        warnings.sort_by_position();
-        if warnings.has_errors() {
-            return Err(LoadError::Degraded(findings(warnings)));
-        }
-        match rejected {
-            Some(rejected) => Err(LoadError::Degraded(rejected)),
-            None => Ok(LoadReport { warnings: findings(warnings), components }),
-        }
-    }
-
-    /// Retries the components that could not be built or updated.
-    async fn evaluate_again(&self, graph: Arc<Graph>) -> Result<Diagnostics, LoadError> {
-        let evaluator = self.evaluator.clone();
-        let evaluated = graph.clone();
-        let GraphEvaluation { findings, updates, .. } =
-            self.run_blocking(move || evaluator.evaluate_all(&evaluated, LoadKind::Subsequent)).await?;
-        self.start(&graph, updates);
-        Ok(findings)
-    }
-
-    /// Starts the newly built components and delivers new arguments to the others.
-    fn start(&self, graph: &Graph, updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>) {
-        for node in graph.components() {
-            node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
-        }
-        for (node, arguments) in updates {
-            node.live.send_arguments(arguments);
-        }
-    }
-
-    /// Returns a file that still exists but has lost all of its components, unless they moved to another
-    /// file.
-    fn find_emptied_file(&self, source: &Source, nodes: &[PlannedNode]) -> Option<String> {
-        // Count only top-level blocks, because those inside custom components may come from a library.
-        let is_top_level = |kind: Kind, module: &Module| {
-            matches!(kind, Kind::Component(_) | Kind::Custom | Kind::Foreach) && module.id().is_empty()
-        };
-        let has_components = |file: &str| {
-            nodes.iter().any(|node| is_top_level(node.kind, &node.module) && **node.block.file() == *file)
-        };
-        let is_lost = |node: &&Arc<Node>| {
-            let file = node.block.file();
-            is_top_level(node.kind, &node.module)
-                && source.texts().get(file).is_some()
-                && !has_components(file)
-                && !nodes.iter().any(|new| new.id == node.id)
-        };
-        self.graph.nodes().iter().find(is_lost).map(|node| node.block.file().to_string())
     }
 
     /// Runs blocking work outside the data path.
@@ -266,81 +223,5 @@ impl Engine {
     ) -> Result<T, LoadError> {
         // The work does not panic, so an error means that the data runtime is shutting down.
         self.data.spawn_blocking(work).await.map_err(|_| LoadError::Stopped)
-    }
-
-    /// Waits for removed components whose IDs are in use again, because two instances with the same ID must
-    /// not run concurrently.
-    async fn wait_for_reused_ids(&mut self, nodes: &[PlannedNode]) {
-        self.removed.retain(|removed| !removed.drain.is_finished());
-        let is_reused = |node: &&Arc<Node>| nodes.iter().any(|new| new.id == node.id);
-        let tasks: Vec<(Arc<str>, Task)> = self
-            .removed
-            .iter()
-            .flat_map(|removed| &removed.nodes)
-            .filter(is_reused)
-            .filter_map(|node| Some((node.id.clone(), node.live.stop(Stop::Removed)?)))
-            .collect();
-        join_all(tasks.into_iter().map(|(id, task)| async move {
-            if timeout(HANDOVER_TIMEOUT, task.clone().finished()).await.is_err() {
-                tracing::warn!(
-                    component_id = &*id,
-                    "removed component did not stop before its replacement started; aborting it"
-                );
-                abort(task).await;
-            }
-        }))
-        .await;
-    }
-
-    /// Makes `graph` the running graph. Removed components without dependants stop first, which frees their
-    /// resources, such as ports, for new components. Removed components that receive data stop last, once no
-    /// sender references them.
-    async fn switch_graph(
-        &mut self,
-        graph: Arc<Graph>,
-        removed: Vec<Arc<Node>>,
-        updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>,
-    ) {
-        let old = std::mem::replace(&mut self.graph, graph.clone());
-        *self.shared.graph.write() = graph.clone();
-        self.propagation.clear();
-        self.removed_items.forget_returned(&graph);
-        self.schedule_sweep();
-
-        let (open_gate, gate) = oneshot::channel::<()>();
-        let sources: Vec<Arc<Node>> =
-            removed.iter().filter(|node| node.dependents.is_empty()).cloned().collect();
-        self.remove(removed, gate);
-        if timeout(HANDOVER_TIMEOUT, join_all(sources.iter().map(|node| node.live.resources_released())))
-            .await
-            .is_err()
-        {
-            tracing::warn!("removed components are slow to stop; starting new components anyway");
-        }
-        self.start(&graph, updates);
-        drop(open_gate);
-        // Dropping thousands of nodes is slow, so do it in the background.
-        self.data.spawn_blocking(move || drop(old));
-    }
-
-    /// Stops components in the background. Dropping the gate's sender opens the gate.
-    fn remove(&mut self, nodes: Vec<Arc<Node>>, gate: oneshot::Receiver<()>) {
-        if nodes.is_empty() {
-            return;
-        }
-        let deadline = Instant::now() + self.removal_deadline;
-        let stopping = nodes.clone();
-        let wiring = self.evaluator.wiring.clone();
-        let drain = self.data.spawn(async move {
-            let unfinished = drain(stopping, Stop::Removed, deadline, async { drop(gate.await) }).await;
-            wiring.mark_changed();
-            if !unfinished.is_empty() {
-                tracing::error!(
-                    components = unfinished.join(", "),
-                    "removed components did not finish in time and were aborted"
-                );
-            }
-        });
-        self.removed.push(RemovedComponents { nodes, drain });
     }
 }

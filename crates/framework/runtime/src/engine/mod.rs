@@ -4,14 +4,18 @@
 //! exports ([`propagation`]). Evaluations run on blocking threads outside the data path, so a slow one delays
 //! only its own dependants.
 
+mod apply;
+mod blame;
 mod confirm;
 mod imports;
 mod load;
 mod planning;
 mod propagation;
+mod switch;
 mod wiring;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use self::imports::ImportMonitor;
+use self::load::Retry;
 use self::propagation::Propagation;
 use self::wiring::Rewired;
 use crate::controller::Shared;
@@ -72,6 +77,9 @@ pub(crate) struct Engine {
     needs_replan: BTreeSet<Arc<str>>,
     /// The error of the last replan. Unrelated changes repeat it, and it is logged once.
     replan_error: Option<String>,
+    retry: Retry,
+    /// The hashes of the imported files that the last plan has read.
+    attempted_imports: BTreeMap<PathBuf, String>,
     imports: ImportMonitor,
     propagation: Propagation,
     /// Whether the paths between components may have changed since the components were notified.
@@ -109,6 +117,8 @@ impl Engine {
             running: None,
             needs_replan: BTreeSet::new(),
             replan_error: None,
+            retry: Retry::default(),
+            attempted_imports: BTreeMap::new(),
             imports,
             propagation: Propagation::default(),
             rewired: None,

@@ -1,10 +1,10 @@
 //! Plans a source so that a broken import cannot block the components that do not depend on it.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use syntax::{Diagnostic, Severity};
-
 use super::Engine;
+use super::apply::as_warnings;
 use crate::error::{Findings, LoadError};
 use crate::import::ImportedFile;
 use crate::plan::{ContentChoice, Plan, PlanContext, PlanError, PlanRules, ReplaceableImport};
@@ -17,12 +17,17 @@ pub(super) struct PlanOutcome {
 }
 
 impl Engine {
-    /// Plans a source with the newest usable content of each import.
-    pub(super) async fn plan(&self, source: &Source) -> Result<PlanOutcome, LoadError> {
+    /// Plans a source with the newest usable content of each import. Those in `kept` keep their running content.
+    pub(super) async fn plan(
+        &mut self,
+        source: &Source,
+        kept: &HashSet<Arc<str>>,
+    ) -> Result<PlanOutcome, LoadError> {
         let (rules, source) = (self.rules.clone(), source.clone());
         let context = PlanContext {
             graph: Some(self.graph.clone()),
             storage: Some(self.evaluator.storage.clone()),
+            choices: kept.iter().map(|id| (id.clone(), ContentChoice::Running)).collect(),
             ..PlanContext::default()
         };
         let planned = self
@@ -31,13 +36,13 @@ impl Engine {
             })
             .await?;
         let mut planned = planned.map_err(|plan_error| {
+            self.read_imports(&plan_error.resolved_imports.files);
             LoadError::Rejected(Findings { diagnostics: plan_error.findings, sources: plan_error.sources })
         })?;
         if self.running.is_none() {
             // Content that was cached from a server must not prevent startup.
             let findings = planned.rejected.take().map(|rejected| rejected.diagnostics).unwrap_or_default();
-            let as_warning = |finding| Diagnostic { severity: Severity::Warning, ..finding };
-            planned.plan.warnings.extend(findings.into_iter().map(as_warning));
+            planned.plan.warnings.extend(as_warnings(findings));
         }
         Ok(planned)
     }

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
-use syntax::{Diagnostics, Warnings};
+use syntax::Warnings;
 use tokio::task::{Id, JoinError, JoinSet};
 
 use super::Engine;
 use crate::evaluate::{EvaluationOutcome, EvaluationTrigger};
+use crate::failure::Failure;
 
 /// The maximum number of concurrent evaluations. Several are allowed so that a slow one does not block the
 /// rest, but few enough to leave CPU time for the data path.
@@ -101,8 +102,8 @@ impl Engine {
         self.shared.metrics.evaluating.set(f64::from(u8::from(!self.propagation.running.is_empty())));
     }
 
-    /// Applies the result of an evaluation. Returns the node's ID and the evaluation's findings.
-    pub(super) fn finish(&mut self, result: JobResult) -> Option<(Arc<str>, Diagnostics)> {
+    /// Applies the result of an evaluation. Returns the node's ID and its failure, if any.
+    pub(super) fn finish(&mut self, result: JobResult) -> Option<(Arc<str>, Option<Failure>)> {
         let (id, outcome) = match result {
             Ok((id, outcome)) => (id, Some(outcome)),
             // This happens only when the data runtime shuts down, because evaluations catch their own panics.
@@ -120,7 +121,7 @@ impl Engine {
             self.mark_rewired();
         }
 
-        let mut findings = Diagnostics::new();
+        let mut failure = None;
         match outcome {
             EvaluationOutcome::Done | EvaluationOutcome::Awaiting => {}
             EvaluationOutcome::Changed(arguments) => node.live.send_arguments(arguments),
@@ -148,10 +149,10 @@ impl Engine {
                 if is_restarted || node.live.exports().is_none() {
                     self.exports_changed(&node.id);
                 }
-                findings = evaluation_failure.findings;
+                failure = Some(evaluation_failure.of(node.clone()));
             }
         }
-        Some((node.id.clone(), findings))
+        Some((node.id.clone(), failure))
     }
 
     /// Waits for the running evaluations to complete, without starting new ones.

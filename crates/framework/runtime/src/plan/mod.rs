@@ -191,6 +191,8 @@ pub(crate) struct PlannedNode {
     pub pending_import: Option<Arc<str>>,
     /// The arguments, if planning decoded them and they depend on no other node.
     pub decoded: Option<Arc<dyn ErasedArguments>>,
+    /// The warnings about the variables without which the block cannot be evaluated.
+    pub unset_variables: Diagnostics,
     /// The live state inherited from the running node with the same ID.
     pub live: Option<Arc<LiveState>>,
     /// Whether the block yields the same arguments as in the running graph, given the same dependency
@@ -431,6 +433,9 @@ impl Draft {
                 Some(_) => Diagnostics::new(),
                 None => node.kind.decode(&node.block, &scope, minimum).err().unwrap_or_default(),
             };
+            if !errors.has_errors() {
+                node.unset_variables = errors.clone();
+            }
             let unset = syntax::unset_variables(&node.block, &scope);
             values.add(node, if unset.is_empty() { Variables::AllSet } else { Variables::SomeUnset });
             // Invalid data from a component fails only its own item, when that is evaluated.

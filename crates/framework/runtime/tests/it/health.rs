@@ -58,12 +58,14 @@ async fn panic_affects_only_that_component() {
 
 #[tokio::test]
 async fn evaluation_error_overrides_reported_health() {
-    let harness = start_harness().await;
+    let harness = Harness::running(
+        "fake.node \"a\" { count = fake.node.words.out }\nfake.node \"words\" { value = 1 }",
+    )
+    .await;
     harness
-        .load("fake.node \"a\" { count = fake.node.words.out }\nfake.node \"words\" { value = \"many\" }")
-        .await
-        .unwrap_err();
-    assert_eq!(harness.health("fake.node.a").0, "unhealthy");
+        .director
+        .send_command("fake.node.words", FakeCommand::Export(syntax::Value::String("many".into())));
+    harness.wait_for_health("fake.node.a", "unhealthy").await;
     harness.director.send_command("fake.node.a", FakeCommand::Healthy("never better"));
     harness.director.send_command("fake.node.a", FakeCommand::Return(Ok(())));
     harness.wait_for_health("fake.node.a", "exited").await;

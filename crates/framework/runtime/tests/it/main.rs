@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "tests and test support code")]
 
+mod all_or_nothing;
 mod environment;
 mod evaluation;
 mod footprints;

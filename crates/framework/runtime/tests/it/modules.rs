@@ -335,8 +335,8 @@ async fn bad_remote_content_blocks_neither_reload_nor_restart() {
     let harness = Harness::running(config).await;
     harness.director.send_command("import.fake.lib", export_library("declare `one` { missing `n` { } }"));
     harness.wait_for_health("import.fake.lib", "unhealthy").await;
-    let error = harness.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap_err();
-    assert!(error.is_applied() && error.to_string().contains("lib.alloy:1:"), "{error}");
+    let report = harness.load(&(config.to_owned() + "fake.node \"local\" { }")).await.unwrap();
+    assert!(report.warnings.to_string().contains("lib.alloy:1:"), "{}", report.warnings);
     harness.director.wait_for("run fake.node.local").await;
 
     // Content that fails to build runs partially and does not prevent a later start.
@@ -377,8 +377,8 @@ async fn invalid_item_does_not_affect_others() {
     harness.director.wait_for("run foreach.f/foreach_3_1/fake.node.item").await;
     let message = harness.wait_for_health("foreach.f", "unhealthy").await;
     assert!(message.contains("foreach_many_1") && message.contains("should be number"), "{message}");
-    let error = harness.load(&(config.to_owned() + "\nfake.node \"other\" { }")).await.unwrap_err();
-    assert!(error.is_applied());
+    let report = harness.load(&(config.to_owned() + "\nfake.node \"other\" { }")).await.unwrap();
+    assert!(report.warnings.to_string().contains("should be number"));
     harness.director.wait_for("run fake.node.other").await;
 }
 

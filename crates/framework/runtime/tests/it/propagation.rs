@@ -105,13 +105,17 @@ async fn fixed_error_with_old_arguments_needs_no_update() {
 
 #[tokio::test]
 async fn failed_build_is_retried_when_inputs_change() {
-    let harness = Harness::running("fake.node \"a\" { value = \"no\" }").await;
     let config = r#"
-        fake.node "a" { value = "no" }
+        fake.node "a" { late = true }
         fake.node "b" { build_error = fake.node.a.out }
         fake.node "c" { value = fake.node.b.out }"#;
-    harness.load(config).await.unwrap_err();
-    harness.director.wait_for("run fake.node.a").await;
+    let harness = Harness::running(config).await;
+    harness.director.send_command("fake.node.a", FakeCommand::Export("no".to_value()));
+    harness.wait_for_health("fake.node.c", "unhealthy").await;
+    assert_eq!(
+        harness.health("fake.node.c").1,
+        "component evaluation failed: references fake.node.b, which could not be built"
+    );
     harness.director.clear_events();
     harness.director.send_command("fake.node.a", FakeCommand::Export("still no".to_value()));
     harness.director.send_command("fake.node.a", FakeCommand::Export("".to_value()));
@@ -124,17 +128,15 @@ async fn failed_build_is_retried_when_inputs_change() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn slow_evaluation_does_not_delay_others() {
-    let harness =
-        Harness::running("fake.node \"switch\" { value = \"no\" }\n fake.node \"a\" { value = 0 }").await;
     let config = r#"
-        fake.node "switch" { value = "no" }
+        fake.node "switch" { late = true }
         fake.node "slow" {
             build_error  = fake.node.switch.out
             build_blocks = fake.node.switch.out == ""
         }
         fake.node "a" { value = 0 }
         fake.node "b" { value = fake.node.a.out }"#;
-    harness.load(config).await.unwrap_err();
+    let harness = Harness::running(config).await;
     harness.director.wait_for("run fake.node.b").await;
     harness.director.send_command("fake.node.switch", FakeCommand::Export("".to_value()));
     harness.director.wait_for("building fake.node.slow").await;
@@ -147,7 +149,7 @@ async fn slow_evaluation_does_not_delay_others() {
 #[tokio::test(flavor = "multi_thread")]
 async fn evaluations_of_one_component_stay_in_order() {
     let config = r#"
-        fake.node "switch" { value = "no" }
+        fake.node "switch" { late = true }
         fake.node "a" { value = 0 }
         fake.node "slow" {
             value        = fake.node.a.out
@@ -155,8 +157,7 @@ async fn evaluations_of_one_component_stay_in_order() {
             build_blocks = fake.node.switch.out == ""
         }
         fake.node "b" { value = fake.node.a.out }"#;
-    let harness = Harness::running("").await;
-    harness.load(config).await.unwrap_err();
+    let harness = Harness::running(config).await;
     harness.director.wait_for("run fake.node.b").await;
     harness.director.send_command("fake.node.switch", FakeCommand::Export("".to_value()));
     harness.director.wait_for("building fake.node.slow").await;

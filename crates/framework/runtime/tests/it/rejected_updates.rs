@@ -13,7 +13,7 @@ async fn a_rejected_update_fails_every_reload_until_it_is_corrected() {
     let harness = Harness::running(VALID_CONFIG).await;
     for _ in 0..2 {
         let error = harness.load(REJECTED_CONFIG).await.unwrap_err();
-        assert!(matches!(error, LoadError::Degraded(_)), "{error}");
+        assert!(matches!(error, LoadError::Rejected(_)), "{error}");
         assert_eq!(
             error.to_string(),
             "test.alloy:1:1: Failed to update component fake.node.a: keeping the last valid arguments: \
@@ -42,8 +42,12 @@ async fn a_reload_retries_rejected_arguments() {
 
 #[tokio::test]
 async fn routine_health_reports_do_not_hide_a_rejection() {
-    let harness = Harness::running(VALID_CONFIG).await;
-    harness.load(REJECTED_CONFIG).await.unwrap_err();
+    let config = "fake.node \"text\" { value = \"\" }\nfake.node \"a\" {\nvalue = 1\nbuild_error = fake.node.text.out\n}";
+    let harness = Harness::running(config).await;
+    harness
+        .director
+        .send_command("fake.node.text", FakeCommand::Export(syntax::Value::String("port in use".into())));
+    harness.director.wait_for("reject fake.node.a").await;
     harness.director.send_command("fake.node.a", FakeCommand::Healthy("all is well"));
     harness.director.send_command("fake.node.a", FakeCommand::Export(syntax::Value::Null));
     while harness.controller.component("fake.node.a").await.unwrap().exports[0].to_string() == "out = 1\n" {

@@ -94,27 +94,29 @@ async fn invalid_value_keeps_the_old_graph() {
 async fn evaluation_error_affects_only_that_component() {
     let harness = Harness::running(CHAIN).await;
     harness.director.wait_for("run fake.node.b").await;
-    let broken = "fake.node \"a\" { value = 2 }\n fake.node \"b\" { inputs = [fake.node.a.out.missing] }\n fake.node \"c\" { }";
-    let error = harness.reload(broken).await.unwrap_err();
-    assert!(matches!(error, LoadError::Degraded(_)), "{error}");
-    assert!(error.is_applied());
-    harness.director.wait_for("update fake.node.a 2 0").await;
+    let config = "fake.node \"a\" { value = 1 }\n fake.node \"b\" { count = fake.node.a.out }";
+    harness.load(config).await.unwrap();
+    harness.director.send_command("fake.node.a", FakeCommand::Export("many".to_value()));
+    harness.wait_for_health("fake.node.b", "unhealthy").await;
+
+    let report = harness.reload(&format!("{config}\n fake.node \"c\" {{ }}")).await.unwrap();
+    assert!(report.warnings.to_string().starts_with("test.alloy:2:"), "{}", report.warnings);
     harness.director.wait_for("run fake.node.c").await;
-    assert_eq!(harness.director.events_of(&["update", "stop"]), ["update fake.node.a 2 0"]);
+    assert_eq!(harness.director.events_of(&["update", "stop"]), [""; 0]);
     let (state, message) = harness.health("fake.node.b");
     assert_eq!(state, "unhealthy");
-    assert!(message.starts_with("component evaluation failed: test.alloy:2:28: "), "{message}");
+    assert!(message.starts_with("component evaluation failed: test.alloy:2:26: "), "{message}");
     assert_eq!(harness.controller.unhealthy(), ["fake.node.b"]);
     let detail = harness.controller.component("fake.node.b").await.unwrap();
-    assert_eq!(detail.arguments[0].to_string(), "value = 1\n");
+    assert_eq!(detail.arguments[0].to_string(), "count = 1\n");
 
-    harness.reload("fake.node \"a\" { value = 2 }\n fake.node \"b\" { value = 1 }").await.unwrap();
+    harness.reload("fake.node \"a\" { value = 1 }\n fake.node \"b\" { count = 1 }").await.unwrap();
     assert_eq!(harness.health("fake.node.b").0, "healthy");
     assert!(harness.director.events_of(&["update"]).is_empty());
 }
 
 #[tokio::test]
-async fn unbuilt_component_blocks_only_its_dependents() {
+async fn component_that_cannot_be_built_rejects_the_reload() {
     let harness = Harness::running(CHAIN).await;
     harness.director.wait_for("run fake.node.b").await;
     let config = |error: &str| {
@@ -132,13 +134,7 @@ async fn unbuilt_component_blocks_only_its_dependents() {
         "test.alloy:2:13: Failed to build component: building component: not today"
     );
     assert_eq!(harness.director.events(), [""; 0]);
-    for (id, state) in [("new", "unhealthy"), ("b", "unhealthy"), ("c", "unhealthy"), ("a", "healthy")] {
-        assert_eq!(harness.health(&format!("fake.node.{id}")).0, state, "{id}");
-    }
-    assert_eq!(
-        harness.health("fake.node.c").1,
-        "component evaluation failed: references fake.node.new, which could not be built"
-    );
+    assert_eq!((harness.controller.components().len(), harness.controller.unhealthy()), (2, Vec::new()));
 
     harness.reload(&config("")).await.unwrap();
     harness.director.wait_for("update fake.node.b null 0").await;

@@ -85,6 +85,11 @@ async fn correction_of_a_file_that_never_ran_is_noticed() {
     fs::write(file("other/new.alloy"), library("web", "valeu = 2")).unwrap();
 
     harness.load(&config("old.alloy")).await.unwrap();
+    assert!(!harness.load(&config("other/new.alloy")).await.unwrap_err().is_applied());
+
+    // An import that is already broken rejects no edit.
+    fs::write(file("old.alloy"), "nonsense").unwrap();
+    harness.wait_for_health("import.file.lib", "unhealthy").await;
     assert!(harness.load(&config("other/new.alloy")).await.unwrap_err().is_applied());
 
     fs::write(file("other/new.alloy"), library("web", "value = 2")).unwrap();

@@ -42,7 +42,7 @@ async fn origin_is_hidden_while_the_user_waits_or_fails() {
     let harness = Harness::new();
     let config = r#"
         fake.node "file_a" { value = "awaited" }
-        fake.node "file_b" { value = "{malformed" }
+        fake.node "file_b" { late = true }
         fake.node "late" { late = true }
         fake.node "waits" {
             password = fake.node.file_a.out
@@ -50,8 +50,10 @@ async fn origin_is_hidden_while_the_user_waits_or_fails() {
         }
         fake.node "fails" { password = encoding.from_json(fake.node.file_b.out).p }
     "#;
-    harness.load("fake.node \"late\" { late = true }").await.unwrap();
-    harness.load(config).await.unwrap_err();
+    harness.load(config).await.unwrap();
+    let malformed = syntax::Value::String("{malformed".into());
+    harness.director.send_command("fake.node.file_b", crate::support::FakeCommand::Export(malformed));
+    harness.wait_for_health("fake.node.fails", "unhealthy").await;
 
     assert!(!details(&harness, "fake.node.file_a").await.contains("awaited"));
     assert!(!details(&harness, "fake.node.file_b").await.contains("malformed"));

@@ -85,7 +85,9 @@ async fn panic_in_update_fails_the_reload_and_restarts() {
     harness.director.inject_fault("update fake.node.a");
     let error = harness.load(&CONFIG.replace("serve = true", "count = 1")).await.unwrap_err();
     assert!(error.to_string().ends_with("component failed: panicked: fault in update"), "{error}");
-    assert_fails_and_recovers(&harness, &receiver, "panicked: fault in update").await;
+    // The return to the previous configuration replaces the instance.
+    harness.director.wait_for("run fake.node.a").await;
+    assert_eq!((receiver.capacity(()), harness.health(COMPONENT_ID).0), (Capacity::Available, "healthy"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,9 +161,11 @@ async fn the_receiver_stays_closed_while_restarts_fail() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_component_whose_build_panics_is_retried() {
-    let harness = Harness::running("").await;
+    let config =
+        CONFIG.replace("serve = true", "value = fake.node.late.out") + "\nfake.node \"late\" { late = true }";
+    let harness = Harness::running(&config).await;
     harness.director.inject_fault("build fake.node.a");
-    harness.load(CONFIG).await.unwrap_err();
+    harness.director.send_command("fake.node.late", FakeCommand::Export(1_i64.to_value()));
     sleep(Duration::from_secs(5)).await;
     assert_eq!(harness.health(COMPONENT_ID).0, "unhealthy");
     harness.director.clear_faults();
@@ -171,17 +175,21 @@ async fn a_new_component_whose_build_panics_is_retried() {
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_falls_back_to_the_last_accepted_arguments() {
-    let (harness, receiver) = start_harness(CONFIG).await;
-    harness.load(&CONFIG.replace("serve = true", "value = 2")).await.unwrap();
-    let rejected = CONFIG.replace("serve = true", "build_error = \"port in use\"");
-    harness.load(&rejected).await.unwrap_err();
+    let config = |value: i64| {
+        CONFIG.replace("serve = true", &format!("value = {value}\nbuild_error = fake.node.error.out"))
+            + "\nfake.node \"error\" { value = \"\" }"
+    };
+    let (harness, receiver) = start_harness(&config(1)).await;
+    harness.load(&config(2)).await.unwrap();
+    harness.director.send_command("fake.node.error", FakeCommand::Export("port in use".to_value()));
+    harness.director.wait_for("reject fake.node.a").await;
     harness.director.send_command(COMPONENT_ID, FakeCommand::Panic("ouch"));
     harness.director.wait_for("run fake.node.a").await;
     assert_eq!(receiver.capacity(()), Capacity::Available);
     assert_eq!(harness.controller.component(COMPONENT_ID).await.unwrap().exports[0].to_string(), "out = 2\n");
     let message = "keeping the last valid arguments: building component: port in use";
     assert_eq!(harness.health(COMPONENT_ID), ("unhealthy", message.to_owned()));
-    harness.load(&rejected).await.unwrap_err();
+    assert!(harness.load(&config(2)).await.unwrap().warnings.to_string().contains("port in use"));
     harness.load(CONFIG).await.unwrap();
     assert_eq!(harness.health(COMPONENT_ID).0, "healthy");
 }

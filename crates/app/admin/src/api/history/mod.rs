@@ -2,6 +2,7 @@
 //! its own in memory, and those that departing nodes have passed to it.
 
 mod recorder;
+mod reloads;
 pub mod timeline;
 
 use std::sync::Arc;
@@ -26,7 +27,7 @@ const MAX_FETCHED_EVENTS: usize = 20_000;
 
 /// A cloneable handle to this node's events.
 #[derive(Clone, Default)]
-pub struct History(Arc<Mutex<Excerpt>>);
+pub struct History(Arc<Mutex<Excerpt>>, reloads::EmptiedJobs);
 
 impl History {
     /// Records the events of a node until it shuts down.
@@ -52,6 +53,10 @@ impl History {
             let Ok(returned) = reading.await else { return };
             recorder = returned;
         }
+    }
+
+    pub(crate) const fn emptied_jobs(&self) -> &reloads::EmptiedJobs {
+        &self.1
     }
 
     fn excerpt(&self, limit: usize) -> Excerpt {

@@ -29,7 +29,6 @@ pub(super) struct Recorder {
     api: Api,
     started_ms: u64,
     read_at_ms: u64,
-    load_attempts: u64,
     /// The start of each member's process.
     members: BTreeMap<String, SystemTime>,
 }
@@ -38,9 +37,10 @@ impl Recorder {
     /// Records the start of this node.
     pub fn start(api: Api) -> Self {
         let now = millis(SystemTime::now());
-        let load_attempts = api.controller.loads().borrow().attempts;
-        let recorder =
-            Self { api, started_ms: now, read_at_ms: now, load_attempts, members: BTreeMap::new() };
+        let targets = api.targets.clone();
+        api.controller
+            .count_targets_with(move |controller| super::reloads::count_targets(controller, &targets));
+        let recorder = Self { api, started_ms: now, read_at_ms: now, members: BTreeMap::new() };
 
         let event = recorder.membership(&recorder.api.name, "started", now);
         let timeline = Timeline { complete_since_ms: 0, events: vec![event] };
@@ -55,6 +55,7 @@ impl Recorder {
     /// Records the changes since the previous call.
     pub fn read(&mut self) {
         let api = self.api.clone();
+        let reload = self.read_reload();
         let mut problems = problems::local_problems(&api);
         let now = millis(SystemTime::now());
         // The event of a loss lasts while items are lost, and belongs to the node that loses them.
@@ -65,7 +66,9 @@ impl Recorder {
 
         let timeline = &mut api.history.0.lock().timeline;
         timeline.set_problems(problems.into_iter().map(|problem| self.problem(problem, now)).collect(), now);
-        self.read_loads(timeline, now);
+        if let Some(reload) = reload {
+            timeline.set_reload(reload);
+        }
         if let Some(cluster) = &api.cluster {
             self.read_members(cluster, timeline, now);
         }
@@ -106,15 +109,15 @@ impl Recorder {
         }
     }
 
-    fn read_loads(&mut self, timeline: &mut Timeline, now: u64) {
-        let status = self.api.controller.loads().borrow().clone();
-        let is_new = std::mem::replace(&mut self.load_attempts, status.attempts) != status.attempts;
+    /// Returns the last reload while its effect can change. A rejected one is a problem, and is recorded as one.
+    fn read_reload(&self) -> Option<Event> {
+        let Api { controller, targets, history, .. } = &self.api;
+        let status = controller.loads().borrow().clone();
+        let change = status.change?;
+        let detail = history.emptied_jobs().update(controller, targets, &change)?;
 
-        // A rejected configuration is a problem, and is recorded as one.
-        if is_new && status.running_hash == status.attempted_hash {
-            let what = format!("Configuration {:.8} was loaded", status.running_hash.unwrap_or_default());
-            timeline.push(self.instant(EventKind::Reload, what, now));
-        }
+        let what = format!("Configuration {:.8} was loaded", status.full_hash?);
+        Some(Event { detail, ..self.instant(EventKind::Reload, what, millis(change.at)) })
     }
 
     fn read_members(&mut self, cluster: &Cluster, timeline: &mut Timeline, now: u64) {

@@ -40,7 +40,7 @@ pub struct Event {
     pub what: String,
     /// The affected component, or empty.
     pub component: String,
-    /// The start of the first error message, or empty.
+    /// The start of the first error message, the effect of a reload, or empty.
     pub detail: String,
     /// When it began.
     pub start_ms: u64,
@@ -66,7 +66,10 @@ impl Event {
     }
 
     fn is_continued_by(&self, later: &Self) -> bool {
-        self.identity() == later.identity()
+        // A node can load the same configuration twice, with different effects.
+        let is_further_reload = self.kind == EventKind::Reload && !self.nodes.is_disjoint(&later.nodes);
+        !is_further_reload
+            && self.identity() == later.identity()
             && self.end_ms.is_none_or(|end| later.start_ms <= end.saturating_add(MAX_GAP_MS))
     }
 }
@@ -83,8 +86,14 @@ pub struct Timeline {
 
 impl Timeline {
     pub(crate) fn push(&mut self, mut event: Event) {
-        event.detail = event.detail[..event.detail.floor_char_boundary(MAX_DETAIL_BYTES)].to_owned();
+        event.detail.truncate(event.detail.floor_char_boundary(MAX_DETAIL_BYTES));
         self.events.push(event);
+    }
+
+    /// Replaces the event of the reload that starts at the same time, or adds it.
+    pub(crate) fn set_reload(&mut self, reload: Event) {
+        self.events.retain(|event| event.kind != EventKind::Reload || event.start_ms != reload.start_ms);
+        self.push(reload);
     }
 
     /// Starts or continues the `current` problems, and ends all others.

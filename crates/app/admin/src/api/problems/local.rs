@@ -9,6 +9,7 @@ use crate::api::flows::{LossKey, LossRecord};
 use crate::api::log_sources;
 use crate::api::overview::report::Severity;
 use crate::ui::capitalize;
+use crate::ui::count;
 use crate::{Api, advice};
 use component::EndpointReport;
 use component::{EndpointCondition, HealthCause, HealthState};
@@ -74,6 +75,7 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     }
 
     problems.extend(missing);
+    problems.extend(emptied_jobs(api));
     problems.extend(duplicate_scrapes(api));
     problems.extend(config_problem(api));
     problems.extend(cluster_problem(api));
@@ -208,6 +210,18 @@ pub(super) async fn unread_files(api: &Api) -> Vec<Problem> {
         Problem { advice: is_missing.then(|| advice::UNREAD_FILE.to_owned()), ..base }
     };
     unread.into_iter().map(to_problem).collect()
+}
+
+/// Reports the jobs that have lost all their targets through a reload.
+fn emptied_jobs(api: &Api) -> impl Iterator<Item = Problem> {
+    api.history.emptied_jobs().current().into_iter().map(|(id, job)| {
+        let what = "A reload removed all targets of a job";
+        let before = count(job.targets_before, "target");
+        let error = format!("it had {before} until configuration {:.8} was loaded", job.configuration);
+        let base = problem(api, Severity::Degraded, Some(id), what, error, Some(job.since));
+
+        Problem { kind: ProblemKind::DeadEnd, advice: Some(advice::EMPTIED_JOB.to_owned()), ..base }
+    })
 }
 
 /// Reports the components whose series another node sends too.

@@ -226,7 +226,7 @@ pub(crate) async fn cluster_wide(api: &Api) -> (Vec<Problem>, Vec<MissingNode>) 
 
 /// Reports nodes with a different configuration, as during a rollout or after a node was missed.
 fn different_configurations(api: &Api) -> Option<Problem> {
-    let peers = api.cluster.as_ref()?.peers();
+    let peers = super::configuration::comparable_peers(api.cluster.as_ref()?);
     let mut nodes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for peer in peers.iter().filter(|peer| !peer.config_hash.is_empty()) {
         nodes.entry(&peer.config_hash).or_default().push(&peer.name);

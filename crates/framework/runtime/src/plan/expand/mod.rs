@@ -258,6 +258,7 @@ impl<'a> Expansion<'a> {
             secrets: None,
             pending_import: None,
             decoded: None,
+            unset_variables: Diagnostics::new(),
             live: None,
             is_unchanged: false,
         });

@@ -112,7 +112,8 @@ impl Director {
     }
 
     /// Makes a fake panic at a step: `build`, `update`, `consume`, `queues` or `serve`, and its ID. With
-    /// `reject` it rejects updates, and with `block` it waits in them while it is held.
+    /// `reject` it rejects updates, and with `block` it waits in them while it is held. With `fetch`, an update
+    /// exports nothing.
     pub fn inject_fault(&self, fault: &str) {
         self.0.faults.lock().insert(fault.to_owned());
     }

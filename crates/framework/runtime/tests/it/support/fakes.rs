@@ -146,7 +146,7 @@ impl Component for Node {
                         }
                         self.director.record(format!("update {id} {} {}", arguments.value, arguments.count));
                         self.arguments = arguments;
-                        self.export(&mut context, self.arguments.value.clone());
+                        if !self.director.has_fault("fetch", &id) { self.export(&mut context, self.arguments.value.clone()); }
                     }
                     Event::Debug(reply) => reply.send(&DebugInfo { value: self.arguments.value.clone() }),
                     Event::Stop(reason) => {

@@ -20,6 +20,7 @@ fn peer(name: &str) -> Peer {
         state: State::Participant,
         version: String::new(),
         config_hash: String::new(),
+        full_config_hash: String::new(),
         ready: true,
         started: SystemTime::UNIX_EPOCH,
         placement: <_>::default(),
