@@ -178,6 +178,22 @@ impl Api {
         Err(error_from_response(response).await)
     }
 
+    /// Creates an object in a namespace.
+    ///
+    /// # Errors
+    /// Fails if the object is not created, with the status 409 if one with its name exists.
+    pub async fn create(
+        self: &Arc<Self>,
+        resource: Resource,
+        namespace: &str,
+        object: &serde_json::Value,
+    ) -> Result<(), RequestError> {
+        let path = resource.path(namespace);
+        let response =
+            self.send(&path, &[], "application/json", Some(object.to_string()), ReadPace::Prompt).await?;
+        read_full_body(response, MAX_OBJECT).await.map(drop)
+    }
+
     /// Fetches one object.
     ///
     /// # Errors

@@ -21,6 +21,16 @@ pub(crate) type MonitorRequest = oneshot::Sender<Vec<MonitorView>>;
 pub(crate) trait SeriesLimit: Send + Sync {
     /// Returns the hashes of the series of a source that are currently dropped.
     fn rejected_series(&self, source: SourceId) -> HashSet<u64>;
+
+    /// Returns a budget that currently drops series of a source.
+    fn exceeded_budget(&self, source: SourceId) -> Option<ExceededBudget>;
+}
+
+/// A budget that drops series.
+pub(crate) struct ExceededBudget {
+    /// The value of the limit's label.
+    pub(crate) value: Arc<str>,
+    pub(crate) max_series: u64,
 }
 
 /// The inspectable components of a node, by ID. Clones share them.
@@ -50,6 +60,12 @@ impl Inspection {
         let mut limits = inspection.limits.lock();
         limits.retain(|_, limit| limit.strong_count() > 0);
         limits.insert(setup.id().to_owned(), Arc::downgrade(&limit));
+    }
+
+    /// Returns a budget of any limit that currently drops series of a source.
+    pub(crate) fn exceeded_budget(&self, source: SourceId) -> Option<ExceededBudget> {
+        let limits: Vec<_> = self.limits.lock().values().filter_map(Weak::upgrade).collect();
+        limits.iter().find_map(|limit| limit.exceeded_budget(source))
     }
 
     /// Returns the monitors of a `prometheus.operator.*` component, or `None` if it does not respond.

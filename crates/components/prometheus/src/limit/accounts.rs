@@ -10,8 +10,9 @@ use self_metrics::{AccountEntry, LossCause, items};
 
 use super::Arguments;
 use super::holders::{Holders, SeriesId};
-use super::ledger::{self, Grant, Report, Usage, initial_allowance};
+use super::ledger::{self, Grant, Report, Totals, Usage, initial_allowance};
 use super::own_series::{Funding, OwnSeries};
+use super::workloads::{Owner, PodId, WorkloadId, Workloads};
 
 /// The account of the label values that exceed `max_label_values` or [`MAX_VALUE_BYTES`].
 pub(super) const OVERFLOW: &str = "__overflow__";
@@ -22,6 +23,9 @@ const MAX_VALUE_BYTES: usize = 256;
 const IN_TRANSIT_MS: u64 = 5_000;
 /// How long a budget counts as exceeded after it last rejected a sample.
 const EXCEEDED_MS: u64 = 60_000;
+
+/// The number of rejected series by label value and workload.
+pub(super) type ExcessCounts = HashMap<Arc<str>, HashMap<WorkloadId, u64>>;
 
 /// The use of one budget.
 pub(super) struct Account {
@@ -36,6 +40,11 @@ struct Balance {
     /// The series that have a holder, and those that are about to get one.
     used: u64,
     holders: Holders,
+    workloads: Workloads,
+    /// The series of the last report.
+    reported: u64,
+    /// The series of the other nodes, if the last round found the budget scarce.
+    used_elsewhere: Option<u64>,
     /// The number of series that this node may still admit, or `None` if it has the whole budget.
     allowance: Option<u64>,
     excess: u64,
@@ -50,15 +59,59 @@ impl Balance {
         if self.budget == 0 {
             return u64::MAX;
         }
-        let allowance = self.allowance.filter(|_| funding == Funding::Allowance);
-        self.budget.saturating_sub(self.used).min(allowance.unwrap_or(u64::MAX))
+        let unused = self.budget.saturating_sub(self.used);
+        match self.allowance.filter(|_| funding == Funding::Allowance) {
+            // The rounds grant no reserved capacity.
+            Some(allowance) => unused.min(allowance),
+            None => unused.saturating_sub(self.workloads.reserved()),
+        }
+    }
+
+    fn used_in_cluster(&self) -> u64 {
+        self.used.saturating_add(self.used_elsewhere.unwrap_or(0))
+    }
+
+    /// Returns the unused capacity that is reserved for the workload of `owner`.
+    fn reserved_for(&self, owner: Owner) -> u64 {
+        self.workloads.reserved_for(owner).min(self.budget.saturating_sub(self.used_in_cluster()))
+    }
+
+    fn release(&mut self, series: SeriesId) {
+        if let Some(pod) = self.holders.remove(series) {
+            self.uncount(pod);
+        }
+    }
+
+    fn uncount(&mut self, pod: Option<PodId>) {
+        self.used = self.used.saturating_sub(1);
+        if let Some(pod) = pod {
+            self.workloads.remove(pod);
+        }
+    }
+
+    /// Updates the baselines if the sizes in the cluster are known. Returns whether it revoked a loan.
+    fn settle(&mut self, idle_timeout: u64, now: u64) -> bool {
+        let is_overdrawn = self.budget > 0 && self.used_in_cluster() > self.budget;
+        let knows_cluster = self.allowance.is_none() || self.used_elsewhere.is_some();
+
+        knows_cluster && self.workloads.settle(is_overdrawn, idle_timeout, now)
+    }
+
+    fn apply(&mut self, totals: Option<&Totals>) {
+        match totals {
+            Some(totals) => self.workloads.apply(&totals.workloads, self.used_elsewhere.is_none()),
+            None if self.used_elsewhere.is_some() => self.workloads.forget_cluster(),
+            None => {}
+        }
+        self.used_elsewhere = totals.map(|totals| totals.used.saturating_sub(self.reported));
     }
 }
 
 impl Account {
-    /// Returns the number of series that can be admitted now.
-    pub(super) fn available(&self, funding: Funding) -> u64 {
-        self.balance.lock().available(funding)
+    /// Returns the number of series of `owner` that can be admitted now.
+    pub(super) fn available(&self, funding: Funding, owner: Owner) -> u64 {
+        let balance = self.balance.lock();
+        balance.available(funding).max(balance.reserved_for(owner)).max(balance.workloads.credit(owner))
     }
 
     /// Returns the maximum number of series on all nodes; 0 is no limit.
@@ -66,26 +119,44 @@ impl Account {
         self.balance.lock().budget
     }
 
-    /// Admits all of these series or none. The caller must pass each one to [`Account::hold_admitted`].
-    pub(super) fn try_admit(&self, series: u64, funding: Funding) -> bool {
+    /// Admits all of these series or none. The caller must pass each one to [`Account::hold_admitted`], with
+    /// the `owner` that this leaves.
+    pub(super) fn try_admit(&self, series: u64, funding: Funding, owner: &mut Owner) -> bool {
         let mut balance = self.balance.lock();
-        let fits = series <= balance.available(funding);
-        if fits {
-            balance.used += series;
-            if funding == Funding::Allowance {
-                balance.allowance = balance.allowance.map(|allowance| allowance.saturating_sub(series));
-            }
+        *owner = balance.workloads.resolve(*owner);
+
+        let is_reserved = series <= balance.reserved_for(*owner);
+        let is_borrowed = !is_reserved && series > balance.available(funding);
+        if is_borrowed && series > balance.workloads.credit(*owner) {
+            return false;
         }
-        fits
+
+        if !is_reserved && funding == Funding::Allowance {
+            balance.allowance = balance.allowance.map(|allowance| allowance.saturating_sub(series));
+        }
+        balance.used += series;
+        balance.workloads.add(*owner, series, is_borrowed);
+        true
     }
 
     /// Holds a series that [`Account::try_admit`] has counted.
-    pub(super) fn hold_admitted(&self, series: SeriesId) {
+    pub(super) fn hold_admitted(&self, series: SeriesId, owner: Owner) {
         let mut balance = self.balance.lock();
 
         // Another source can have admitted the same series concurrently.
-        if !balance.holders.add(series) {
-            balance.used = balance.used.saturating_sub(1);
+        if !balance.holders.add(series, Some(owner.pod)) {
+            balance.uncount(Some(owner.pod));
+        }
+    }
+
+    /// Records the owner of a held series, if that is unknown because another node admitted it.
+    pub(super) fn identify(&self, series: SeriesId, owner: Owner) {
+        let Balance { holders, workloads, .. } = &mut *self.balance.lock();
+
+        if let Some(pod @ None) = holders.pod_mut(series) {
+            let owner = workloads.resolve(owner);
+            workloads.add_adopted(owner);
+            *pod = Some(owner.pod);
         }
     }
 
@@ -97,7 +168,7 @@ impl Account {
     /// Holds a series that another node admitted.
     pub(super) fn adopt(&self, series: SeriesId) {
         let mut balance = self.balance.lock();
-        if balance.holders.add(series) {
+        if balance.holders.add(series, None) {
             balance.used += 1;
         }
     }
@@ -105,10 +176,19 @@ impl Account {
     /// Ends a hold. The series stops counting with its last one. In a cluster, the next round then
     /// distributes its part of the budget.
     pub(super) fn release(&self, series: SeriesId) {
+        self.balance.lock().release(series);
+    }
+
+    /// Ends a hold if the loan of its pod is revoked. Returns whether it did.
+    pub(super) fn release_if_revoked(&self, series: SeriesId) -> bool {
         let mut balance = self.balance.lock();
-        if balance.holders.remove(series) {
-            balance.used = balance.used.saturating_sub(1);
+        let pod = balance.holders.pod_mut(series).and_then(|pod| *pod);
+
+        let is_revoked = pod.is_some_and(|pod| balance.workloads.is_revoked(pod));
+        if is_revoked {
+            balance.release(series);
         }
+        is_revoked
     }
 
     /// Ends a hold if another source keeps the series admitted. Returns whether it did.
@@ -191,6 +271,8 @@ pub(crate) struct Summary {
     /// The label values whose budget rejects series, in alphabetical order.
     pub(super) exceeded: Vec<Arc<str>>,
     pub(super) has_overflow: bool,
+    /// Whether the sources must release borrowed series.
+    pub(super) has_revoked_loans: bool,
     /// The time of the last grant, or 0 before the first one. `None` outside a cluster.
     pub(super) last_grant: Option<u64>,
 }
@@ -296,8 +378,8 @@ impl Accounts {
         }
     }
 
-    /// Stores the number of rejected series by label value, updates the gauges and removes unused accounts.
-    pub(super) fn refresh(&self, excess: &HashMap<Arc<str>, u64>, now: u64) -> Summary {
+    /// Stores the number of rejected series, updates the baselines and gauges, and removes unused accounts.
+    pub(super) fn refresh(&self, excess: &ExcessCounts, idle_timeout: u64, now: u64) -> Summary {
         let mut table = self.table.lock();
         let is_shared = table.is_shared;
         let mut summary = Summary { last_grant: is_shared.then_some(table.last_grant), ..Summary::default() };
@@ -311,7 +393,9 @@ impl Accounts {
             }
             balance.holders.shrink();
             balance.in_transit.retain(|(expiry, _)| *expiry > now);
-            balance.excess = excess.get(value).copied().unwrap_or(0);
+            balance.excess = excess.get(value).map_or(0, |by_workload| by_workload.values().sum());
+            balance.workloads.set_excess(excess.get(value));
+            summary.has_revoked_loans |= balance.settle(idle_timeout, now);
             self.metrics.publish(value, &mut balance);
             summary.series += balance.used;
             summary.values += usize::from(balance.has_gauges);
@@ -340,7 +424,7 @@ impl Accounts {
         table.round = Some(round);
         let mut report = Report { nodes: table.nodes, ..Report::default() };
         for (value, account) in &table.accounts {
-            let balance = account.balance.lock();
+            let mut balance = account.balance.lock();
             if balance.budget > 0 {
                 let in_transit: u64 = balance.in_transit.iter().map(|(_, series)| series).sum();
                 let usage = Usage {
@@ -349,6 +433,10 @@ impl Accounts {
                     excess: balance.excess,
                 };
                 report.usage.insert(value.to_string(), usage);
+                balance.reported = usage.used;
+                if balance.used_elsewhere.is_some() {
+                    report.workloads.insert(value.to_string(), balance.workloads.report());
+                }
             }
         }
         report
@@ -374,6 +462,10 @@ impl Accounts {
             let mut balance = account.balance.lock();
             balance.allowance = balance.allowance.map(|allowance| allowance.saturating_add_signed(*change));
         }
+        for (value, account) in &table.accounts {
+            account.balance.lock().apply(grant.scarce.get(&**value));
+        }
+
         for value in &grant.unused {
             let Some(account) = table.accounts.get(value.as_str()) else { continue };
             if is_unused(account) {

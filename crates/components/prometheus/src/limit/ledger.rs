@@ -8,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::workloads::WorkloadUsages;
+
 /// A node's use of one budget, in series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Usage {
@@ -26,6 +28,9 @@ pub(super) struct Report {
     pub(super) nodes: u64,
     /// The usage by label value.
     pub(super) usage: BTreeMap<String, Usage>,
+    /// The workloads of the label values that the last grant listed as [`Grant::scarce`].
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) workloads: BTreeMap<String, WorkloadUsages>,
 }
 
 /// The result of a round for one node.
@@ -37,6 +42,46 @@ pub(super) struct Grant {
     pub(super) changes: BTreeMap<String, i64>,
     /// The label values that no node uses.
     pub(super) unused: Vec<String>,
+    /// The budgets that reject series or are half used. The workloads of the others need no protection yet.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) scarce: BTreeMap<String, Totals>,
+}
+
+/// The use of one budget by all nodes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Totals {
+    /// The admitted series.
+    pub(super) used: u64,
+    /// The workloads that the nodes have reported.
+    pub(super) workloads: WorkloadUsages,
+}
+
+impl Totals {
+    fn new(value: &str, reports: &[Report], usage: &[Usage]) -> Self {
+        let mut workloads = WorkloadUsages::new();
+        for (id, part) in reports.iter().filter_map(|report| report.workloads.get(value)).flatten() {
+            let total = workloads.entry(*id).or_default();
+            total.series = total.series.saturating_add(part.series);
+            total.excess = total.excess.saturating_add(part.excess);
+            total.baseline = total.baseline.max(part.baseline);
+        }
+
+        Self { used: sum(usage.iter().map(|usage| usage.used)), workloads }
+    }
+
+    /// Returns the capacity that only the workloads that have released it may use.
+    fn reserved(&self) -> u64 {
+        let workloads = self.workloads.values();
+        let missing =
+            sum(workloads.clone().map(|workload| workload.baseline.saturating_sub(workload.series)));
+
+        // Series that have just moved belong to no workload until their next sample, but were not released.
+        missing.saturating_sub(self.used.saturating_sub(sum(workloads.map(|workload| workload.series))))
+    }
+}
+
+fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
+    amounts.fold(0, u64::saturating_add)
 }
 
 /// Returns a node's allowance for a label value that no round has covered yet.
@@ -62,7 +107,16 @@ pub(super) fn allocate(reports: &[Report], budget_of: impl Fn(&str) -> u64) -> V
             grants.iter_mut().for_each(|grant| grant.unused.push(value.clone()));
             continue;
         }
-        for ((grant, report), change) in grants.iter_mut().zip(reports).zip(changes(budget, &usage)) {
+        let totals = Totals::new(value, reports, &usage);
+        let reserved = totals.reserved();
+        let is_scarce =
+            totals.used.saturating_add(reserved) >= budget / 2 || usage.iter().any(|usage| usage.excess > 0);
+
+        let changes = changes(budget.saturating_sub(reserved), &usage);
+        for ((grant, report), change) in grants.iter_mut().zip(reports).zip(changes) {
+            if is_scarce {
+                grant.scarce.insert(value.clone(), totals.clone());
+            }
             // A node must learn of every value in use, or it would assume the initial allowance.
             if change != 0 || !report.usage.contains_key(value) {
                 grant.changes.insert(value.clone(), change);
@@ -122,7 +176,10 @@ mod tests {
     #[test]
     fn joining_node_learns_of_exhausted_budgets() {
         let values = [("full".to_owned(), usage(10, 0, 5)), ("idle".to_owned(), usage(0, 10, 0))];
-        let grants = allocate(&[Report { nodes: 1, usage: values.into() }, Report::default()], |_| 10);
+        let grants = allocate(
+            &[Report { nodes: 1, usage: values.into(), ..Report::default() }, Report::default()],
+            |_| 10,
+        );
         assert!(grants[0].changes.is_empty());
         assert_eq!(grants[1].changes, BTreeMap::from([("full".to_owned(), 0)]));
         assert!(grants.iter().all(|grant| grant.nodes == 2 && grant.unused == ["idle"]));

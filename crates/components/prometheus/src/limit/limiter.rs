@@ -13,7 +13,8 @@ use tokio::time::Instant;
 use super::accounts::{AccountMetrics, Accounts, Summary};
 use super::peer_series::PeerSeries;
 use super::permissions::Permissions;
-use super::source::{Placement, Rejection, Source};
+use super::plan::Rejection;
+use super::source::{Placement, Source};
 use super::state::{self, SeriesList};
 use super::target_tag::TargetTag;
 use crate::admissions::{Origin, PIECE_BYTES, Record, Successor};
@@ -85,7 +86,12 @@ impl Limiter {
 
         // A source with another reference is about to receive a batch.
         self.sources.lock().retain(|_, source| Arc::strong_count(source) > 1 || !source.lock().is_empty());
-        self.accounts.refresh(&excess, now)
+        let summary = self.accounts.refresh(&excess, idle_timeout, now);
+        if summary.has_revoked_loans {
+            let sources: Vec<SharedSource> = self.sources.lock().values().cloned().collect();
+            sources.iter().for_each(|source| source.lock().release_revoked());
+        }
+        summary
     }
 
     /// Returns whether batches arrived within the idle timeout.
@@ -198,6 +204,17 @@ impl Limiter {
     pub(super) fn rejected_series(&self, id: SourceId) -> HashSet<u64> {
         let source = self.sources.lock().get(&Some(id)).cloned();
         source.map(|source| source.lock().rejected_series()).unwrap_or_default()
+    }
+
+    /// Returns a label value whose budget currently rejects series of a source, with the size of that budget.
+    pub(super) fn exceeded_budget(&self, id: SourceId) -> Option<(Arc<str>, u64)> {
+        let source = self.sources.lock().get(&Some(id)).cloned()?;
+        let mut excess = HashMap::new();
+        source.lock().count_excess(&mut excess, self.now());
+
+        let value = excess.into_keys().min()?;
+        let budget = self.accounts.get(&value).budget();
+        Some((value, budget))
     }
 
     /// Returns whether this node has pushed series.

@@ -2,7 +2,7 @@
 //!
 //! `source` decides which series pass, `accounts` tracks the budgets on this node, and `ledger` and `rounds`
 //! divide them between nodes (ADR 44). `admissions` and `pushed` keep the admitted series when their
-//! source changes its node, and `holders` when they change their source.
+//! source changes its node, and `holders` when they change their source. `workloads` keeps a full budget fair.
 
 mod accounts;
 mod admissions;
@@ -13,6 +13,7 @@ mod limiter;
 mod own_series;
 mod peer_series;
 mod permissions;
+mod plan;
 mod pushed;
 mod rounds;
 mod source;
@@ -20,6 +21,7 @@ mod state;
 mod target_tag;
 #[cfg(test)]
 mod tests;
+mod workloads;
 
 use std::collections::HashSet;
 use std::pin::Pin;
@@ -44,7 +46,7 @@ use limiter::Limiter;
 use rounds::Start;
 
 use crate::admissions::{Checkpoints, Recovery};
-use crate::inspection::{Inspection, SeriesLimit};
+use crate::inspection::{ExceededBudget, Inspection, SeriesLimit};
 use crate::reach::Reach;
 use crate::state_file::StateFile;
 
@@ -57,7 +59,7 @@ const GRANT_TIMEOUT_MS: u64 = 30_000;
 /// How long senders must retry while a starting node has no share. It covers the delay after a restart.
 const FIRST_GRANT_TIMEOUT_MS: u64 = 10_000;
 /// The maximum number of label values in the health message.
-const MAX_LISTED_VALUES: usize = 5;
+const MAX_LISTED_VALUES: usize = 50;
 
 /// The node's part in the rounds of the cluster. It never completes.
 type Rounds = Pin<Box<dyn Future<Output = ()> + Send>>;
@@ -191,6 +193,12 @@ impl SeriesLimit for ArcSwap<Stage> {
     fn rejected_series(&self, source: SourceId) -> HashSet<u64> {
         let stage = self.load();
         if stage.is_enforced { stage.limiter.rejected_series(source) } else { HashSet::new() }
+    }
+
+    fn exceeded_budget(&self, source: SourceId) -> Option<ExceededBudget> {
+        let stage = self.load();
+        let (value, max_series) = stage.limiter.exceeded_budget(source).filter(|_| stage.is_enforced)?;
+        Some(ExceededBudget { value, max_series })
     }
 }
 

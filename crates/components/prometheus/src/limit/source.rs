@@ -2,21 +2,23 @@
 //! work per series. Times are milliseconds on the limiter's clock.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
 use component::StateCharge;
+use model::Batch;
 use model::source_state::SourceId;
 use model::stale::is_stale;
-use model::{Batch, Chunk, Layout, LayoutBuilder};
-use scrape::series::{MetricSizes, group_hash, is_report_series};
+use scrape::series::{group_hash, is_report_series};
 
-use super::accounts::Account;
+use super::accounts::{Account, ExcessCounts};
 use super::holders::SeriesId;
 use super::limiter::Limiter;
 use super::own_series::{Funding, OwnSeries};
 use super::permissions::Permissions;
+use super::plan::{Group, Plan, Rejection, admit_groups, rejection};
 use super::state::SeriesList;
 use super::target_tag::TargetTag;
+use super::workloads::Owner;
 use crate::reach::Reach;
 
 /// The estimated memory of an admitted series: its entries in the tables of the source and the account, with
@@ -33,53 +35,28 @@ struct AdmittedSeries {
     account: Arc<Account>,
     /// The time of its last sample, unless a plan that contains the series has a later one.
     last_seen: u64,
-    /// Whether that sample was a staleness marker.
-    is_stale: bool,
+    last_sample: LastSample,
     target: TargetTag,
 }
 
-impl AdmittedSeries {
-    fn new(account: &Arc<Account>, target: TargetTag, now: u64) -> Self {
-        Self { account: account.clone(), last_seen: now, is_stale: false, target }
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LastSample {
+    /// It has had none in this source, so its account may not know its owner.
+    None,
+    Value,
+    StalenessMarker,
+}
+
+impl LastSample {
+    fn of(value: f64) -> Self {
+        if is_stale(value) { Self::StalenessMarker } else { Self::Value }
     }
 }
 
-/// The decisions for the series of one chunk.
-#[derive(Default)]
-struct Plan {
-    chunk: Weak<Chunk>,
-    /// The [`Source::generation`] of the decisions, or `None` if there are none yet.
-    generation: Option<u64>,
-    last_seen: u64,
-    /// The hashes of the admitted series.
-    admitted: Vec<u64>,
-    /// The rejected rows in ascending order.
-    rejected: Vec<u16>,
-    excess: Vec<Excess>,
-    /// The chunk without the rejected rows.
-    remaining: Option<Layout>,
-    /// The last output layout whose first rejected row is in this chunk. Receivers cache work per layout.
-    output: Option<Arc<Layout>>,
-}
-
-/// The rejected series of one account in a chunk.
-struct Excess {
-    account: Arc<Account>,
-    series: u64,
-    /// The size of their smallest group, which is the capacity needed to admit any of them.
-    smallest_group: u64,
-}
-
-/// New series that are admitted together, such as those of a classic histogram.
-struct Group<'a> {
-    account: Arc<Account>,
-    /// The value of the label, and the name of its first series.
-    value: &'a str,
-    metric: &'a str,
-    size: u64,
-    /// The position of its first series in the scraped page, if that differs from the order of the rows.
-    rank: Option<u32>,
-    is_admitted: bool,
+impl AdmittedSeries {
+    fn new(account: &Arc<Account>, target: TargetTag, last_sample: LastSample, now: u64) -> Self {
+        Self { account: account.clone(), last_seen: now, last_sample, target }
+    }
 }
 
 /// A row whose series is not admitted yet. `plan` and `group` are indexes.
@@ -91,47 +68,16 @@ struct Candidate {
 }
 
 impl Plan {
-    fn is_outdated(&self, generation: u64, funding: Funding) -> bool {
-        let has_capacity = |excess: &Excess| excess.account.available(funding) >= excess.smallest_group;
-        match self.generation {
-            None => true,
-            Some(_) if self.rejected.is_empty() => false,
-            // A rejected series may have been admitted through another chunk.
-            Some(decided) => decided != generation || self.excess.iter().any(has_capacity),
-        }
-    }
-
-    fn add_excess(&mut self, group: &Group<'_>) {
-        match self.excess.iter_mut().find(|excess| Arc::ptr_eq(&excess.account, &group.account)) {
-            Some(excess) => {
-                excess.series += 1;
-                excess.smallest_group = excess.smallest_group.min(group.size);
-            }
-            None => {
-                let account = group.account.clone();
-                self.excess.push(Excess { account, series: 1, smallest_group: group.size });
-            }
-        }
-    }
-
     /// Applies the time of the plan's last use to its series.
     fn touch(&self, series: &mut HashMap<u64, AdmittedSeries>) {
         for hash in &self.admitted {
             if let Some(admitted) = series.get_mut(hash)
                 && admitted.last_seen < self.last_seen
             {
-                (admitted.last_seen, admitted.is_stale) = (self.last_seen, false);
+                (admitted.last_seen, admitted.last_sample) = (self.last_seen, LastSample::Value);
             }
         }
     }
-}
-
-/// The rows to remove from a batch.
-pub(super) struct Rejection {
-    /// The rows in ascending order.
-    pub(super) rows: Vec<u32>,
-    /// The batch's layout without those rows.
-    pub(super) layout: Arc<Layout>,
 }
 
 /// How a source relates to this node.
@@ -311,10 +257,11 @@ impl Source {
         self.discard_plans();
 
         self.series.retain(|hash, admitted| {
-            if admitted.is_stale {
+            let is_stale = admitted.last_sample == LastSample::StalenessMarker;
+            if is_stale {
                 admitted.account.release(SeriesId::new(*hash, self.replica));
             }
-            !admitted.is_stale
+            !is_stale
         });
         self.charge.resize(SERIES_BYTES * self.series.len());
     }
@@ -336,15 +283,24 @@ impl Source {
         let was_active = matches!(self.activity, Activity::Active { .. });
         self.activity = Activity::Silent { last_check: now };
 
+        self.release_where(Account::release_if_shared);
+        was_active && !self.series.is_empty()
+    }
+
+    /// Releases the series of the pods whose loans are revoked. Their next batch decides on them again.
+    pub(super) fn release_revoked(&mut self) {
+        self.release_where(Account::release_if_revoked);
+    }
+
+    /// Removes the series whose hold `release` ends.
+    fn release_where(&mut self, release: fn(&Account, SeriesId) -> bool) {
         let held = self.series.len();
-        self.series
-            .retain(|hash, admitted| !admitted.account.release_if_shared(SeriesId::new(*hash, self.replica)));
+        self.series.retain(|hash, admitted| !release(&admitted.account, SeriesId::new(*hash, self.replica)));
+
         if self.series.len() < held {
             self.discard_plans();
             self.charge.resize(SERIES_BYTES * self.series.len());
         }
-
-        was_active && !self.series.is_empty()
     }
 
     /// Removes all plans, because a cached one would let a released series pass without counting it.
@@ -405,20 +361,21 @@ impl Source {
                 }
 
                 if let Some(admitted) = self.series.get_mut(&hash) {
-                    (admitted.last_seen, admitted.is_stale) = (now, is_stale(values[row]));
+                    if admitted.last_sample == LastSample::None {
+                        admitted.account.identify(SeriesId::new(hash, self.replica), Owner::of(&series));
+                    }
+                    (admitted.last_seen, admitted.last_sample) = (now, LastSample::of(values[row]));
                     admitted.target = target;
                     plan.admitted.push(hash);
                     continue;
                 }
 
                 let account = accounts.entry(value).or_insert_with(|| limiter.accounts.get(value));
-                let continued = AdmittedSeries {
-                    is_stale: is_stale(values[row]),
-                    ..AdmittedSeries::new(account, target, now)
-                };
+                let continued = AdmittedSeries::new(account, target, LastSample::of(values[row]), now);
 
                 // A series that is already a candidate of this batch is decided with its group.
                 if !new_hashes.contains(&hash) && self.try_continue(hash, continued) {
+                    account.identify(SeriesId::new(hash, self.replica), Owner::of(&series));
                     plan.admitted.push(hash);
                 } else if is_stale(values[row]) {
                     let is_rejected = self.has_decided || batch.slot.is_none();
@@ -430,6 +387,7 @@ impl Source {
                             groups.push(Group {
                                 account: account.clone(),
                                 value,
+                                owner: Owner::of(&series),
                                 metric: series.metric_name(),
                                 size: 0,
                                 rank,
@@ -451,8 +409,9 @@ impl Source {
         for Candidate { plan, row, hash, group } in candidates {
             let (plan, group) = (&mut plans[plan], &groups[group]);
             if group.is_admitted {
-                if self.series.insert(hash, AdmittedSeries::new(&group.account, target, now)).is_none() {
-                    group.account.hold_admitted(SeriesId::new(hash, self.replica));
+                let admitted = AdmittedSeries::new(&group.account, target, LastSample::Value, now);
+                if self.series.insert(hash, admitted).is_none() {
+                    group.account.hold_admitted(SeriesId::new(hash, self.replica), group.owner);
                 }
                 plan.admitted.push(hash);
             } else {
@@ -517,13 +476,14 @@ impl Source {
         self.charge.resize(SERIES_BYTES * self.series.len());
     }
 
-    /// Adds the number of series that are currently rejected to `totals`, by label value.
-    pub(super) fn count_excess(&self, totals: &mut HashMap<Arc<str>, u64>, now: u64) {
+    /// Adds the number of series that are currently rejected to `totals`.
+    pub(super) fn count_excess(&self, totals: &mut ExcessCounts, now: u64) {
         let max_age = self.interval.unwrap_or(DEFAULT_INTERVAL_MS).saturating_mul(2);
         let is_current =
             |plan: &&Plan| now.saturating_sub(plan.last_seen) <= max_age && plan.chunk.strong_count() > 0;
         for excess in self.plans.values().filter(is_current).flat_map(|plan| &plan.excess) {
-            *totals.entry(excess.account.value.clone()).or_default() += excess.series;
+            let by_workload = totals.entry(excess.account.value.clone()).or_default();
+            *by_workload.entry(excess.owner.workload).or_default() += excess.series;
         }
     }
 
@@ -583,7 +543,7 @@ impl Source {
         for hash in hashes {
             self.series.entry(hash).or_insert_with(|| {
                 account.adopt(SeriesId::new(hash, self.replica));
-                AdmittedSeries::new(account, target, now)
+                AdmittedSeries::new(account, target, LastSample::None, now)
             });
         }
 
@@ -605,111 +565,10 @@ impl Drop for Source {
     }
 }
 
-/// Admits the groups that fit, in the order of the page and with large metrics last.
-fn admit_groups(groups: &mut [Group<'_>], batch: &Batch, label: &str, funding: Funding) {
-    let sizes = contested_sizes(groups, batch, label, funding);
-
-    let mut ordered: Vec<&mut Group<'_>> = groups.iter_mut().collect();
-    ordered.sort_by_cached_key(|group| {
-        let priority = sizes
-            .get(group.value)
-            .map(|sizes| sizes.priority(group.metric, group.size as usize, group.account.budget() as usize));
-        (priority, group.rank)
-    });
-
-    for group in ordered {
-        group.is_admitted = group.account.try_admit(group.size, funding);
-    }
-}
-
-/// Returns the sizes of a batch's metrics for each label value of which only some groups fit.
-fn contested_sizes<'a>(
-    groups: &[Group<'a>],
-    batch: &Batch,
-    label: &str,
-    funding: Funding,
-) -> HashMap<&'a str, MetricSizes> {
-    let mut demands: HashMap<&str, (&Account, u64)> = HashMap::new();
-    for group in groups {
-        demands.entry(group.value).or_insert((&group.account, 0)).1 += group.size;
-    }
-
-    let contested = demands
-        .into_iter()
-        .filter(|(_, (account, demand))| (1..*demand).contains(&account.available(funding)));
-    let mut sizes: HashMap<&str, MetricSizes> =
-        contested.map(|(value, _)| (value, MetricSizes::default())).collect();
-    if sizes.is_empty() {
-        return sizes;
-    }
-
-    // Pushed batches can have many samples of one series.
-    let mut counted: HashSet<u64> = HashSet::new();
-    for series in batch.layout.iter() {
-        if let Some(sizes) = series.get(label).and_then(|value| sizes.get_mut(value))
-            && (batch.slot.is_some() || counted.insert(series.stable_hash()))
-        {
-            sizes.add(series.metric_name());
-        }
-    }
-    sizes
-}
-
 /// Returns whether the batch has the staleness marker for `up` that follows the removal of a target. The
 /// markers of a scrape have live layouts, and can include an `up` series that the target exposed.
 fn ends_target(batch: &Batch) -> bool {
     batch.slot.is_some()
         && batch.live_layouts.is_none()
         && batch.iter().any(|(series, _, value)| is_stale(value) && series.metric_name() == "up")
-}
-
-/// Combines the plans of a layout's chunks. Returns `None` if they reject nothing.
-fn rejection(input: &Layout, plans: &mut [Plan]) -> Option<Rejection> {
-    let chunks = input.chunks();
-    let first = plans.iter().position(|plan| !plan.rejected.is_empty())?;
-    let mut rows: Vec<u32> = Vec::new();
-    let mut remaining: Vec<Arc<Chunk>> = Vec::with_capacity(chunks.len());
-    let mut start: u32 = 0;
-    for (chunk, plan) in chunks.iter().zip(plans.iter_mut()) {
-        if plan.rejected.is_empty() {
-            remaining.push(chunk.clone());
-        } else {
-            rows.extend(plan.rejected.iter().map(|row| start + u32::from(*row)));
-            let layout = plan.remaining.get_or_insert_with(|| without_rows(chunk, &plan.rejected));
-            remaining.extend_from_slice(layout.chunks());
-        }
-        start += chunk.len() as u32;
-    }
-    let output = &mut plans[first].output;
-    let layout = match output.take() {
-        Some(cached) if cached.chunks().iter().map(Arc::as_ptr).eq(remaining.iter().map(Arc::as_ptr)) => {
-            cached
-        }
-        _ => Arc::new(Layout::new(remaining).with_ranks(remaining_ranks(input, &rows))),
-    };
-    *output = Some(layout.clone());
-    Some(Rejection { rows, layout })
-}
-
-/// Returns the ranks of the rows that are not among the ascending `rejected` ones.
-fn remaining_ranks(layout: &Layout, rejected: &[u32]) -> Option<Arc<[u32]>> {
-    let mut rejected = rejected.iter().peekable();
-    let ranks = (0..).zip(layout.ranks()?.iter());
-
-    Some(
-        ranks
-            .filter(|(row, _)| rejected.next_if(|next| *next == row).is_none())
-            .map(|(_, rank)| *rank)
-            .collect(),
-    )
-}
-
-fn without_rows(chunk: &Chunk, rows: &[u16]) -> Layout {
-    let mut builder = LayoutBuilder::default();
-    for (row, series) in chunk.iter().enumerate() {
-        if rows.binary_search(&(row as u16)).is_err() {
-            builder.push_existing(series);
-        }
-    }
-    builder.finish()
 }

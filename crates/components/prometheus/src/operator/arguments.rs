@@ -6,6 +6,7 @@ use component::{MetricsReceiver, RuleBlock};
 use kubernetes::{ClientArguments, Selector};
 use syntax::Block;
 
+use super::enforcement::Enforcement;
 use super::scrape_class::{ScrapeClass, check_classes};
 use crate::scrape::Clustering;
 
@@ -30,6 +31,9 @@ pub struct Arguments {
     /// `keyFile` of `tlsConfig`, and whether ScrapeConfigs may use `fileSDConfigs` and Unix sockets. Anyone
     /// who can create such a resource can then read these files.
     pub allow_arbitrary_file_access: bool,
+    /// Whether to create a Kubernetes Event for a monitor that is invalid, exceeds a limit or has no targets.
+    /// The account then needs `create` for `events`. Alloy does not have this argument.
+    pub emit_events: bool,
     /// Which API server to use. A change of a referenced Secret or ConfigMap applies within about 5 s if the
     /// account may `list` and `watch` that object, and within about 35 s if it may only `get` it.
     #[syntax(block)]
@@ -51,6 +55,10 @@ pub struct Arguments {
     /// or `PrometheusAgent` resource. Alloy does not have this block.
     #[syntax(block)]
     pub scrape_class: Vec<ScrapeClass>,
+    /// Settings that monitors cannot override, like those of a `Prometheus` resource. Alloy does not have
+    /// this block.
+    #[syntax(block)]
+    pub enforce: Enforcement,
 }
 
 /// Default scrape settings, used where a monitor does not specify them.

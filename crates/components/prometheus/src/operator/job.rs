@@ -163,16 +163,17 @@ impl JobBuilder<'_> {
         scrape_class::select(&self.options.scrape_class, &common.scrape_class)
     }
 
-    /// Builds and validates a job.
+    /// Builds and validates the job `name` of a monitor, which is given by its namespace and name.
     pub fn job(
         &self,
         name: &str,
-        namespace: &str,
+        monitor: (&str, &str),
         settings: &ScrapeSettings,
         common: &CommonSpec,
-        rules: Vec<Config>,
-        source: JobSource,
+        mut rules: Vec<Config>,
+        mut source: JobSource,
     ) -> Result<Job, String> {
+        let (namespace, _) = monitor;
         if !self.file_access.allows(namespace) {
             reject_files(&settings.http)?;
         }
@@ -188,6 +189,7 @@ impl JobBuilder<'_> {
             }
         }
 
+        let enforced_rule = self.options.enforce.apply(monitor, &mut arguments, &mut source);
         arguments.validate()?;
         if arguments.http_client.tls_config != TlsConfig::default() {
             // Build a client now, so that an invalid certificate is reported as the monitor's error.
@@ -200,16 +202,21 @@ impl JobBuilder<'_> {
         let mut metric_rules: Vec<Config> = class_rules.collect::<Result<_, _>>()?;
         metric_rules.extend(relabel_configs("metricRelabelings", &settings.metric_relabelings, names)?);
 
+        metric_rules.extend(enforced_rule.clone());
+        rules.extend(enforced_rule);
         let compile = |rules| Rules::with_names(rules, names).map_err(|error| error.to_string());
         arguments.operated =
             OperatorSettings { relabeling: compile(metric_rules)?, job_labels_are_final: true };
-        Ok(Job { target_rules: Arc::new(TargetRules::new(&arguments, compile(rules)?)), arguments, source })
+        let target_rules =
+            TargetRules::new(&arguments, compile(rules)?, self.options.enforce.min_scrape_interval);
+        Ok(Job { target_rules: Arc::new(target_rules), arguments, source })
     }
 
     fn arguments(&self, settings: &ScrapeSettings, common: &CommonSpec) -> Result<scrape::Arguments, String> {
         let defaults = &self.options.scrape;
         let interval =
             parse_duration("interval", &settings.interval)?.unwrap_or(defaults.default_scrape_interval);
+        let interval = interval.max(self.options.enforce.min_scrape_interval);
         // Only an explicit timeout may exceed the interval and fail validation.
         let timeout = parse_duration("scrapeTimeout", &settings.scrape_timeout)?
             .unwrap_or(defaults.default_scrape_timeout.min(interval));

@@ -3,12 +3,16 @@
 
 mod arguments;
 mod discovery;
+mod enforcement;
+mod events;
 mod file_access;
+mod health;
 mod http;
 mod job;
 mod monitors;
 mod pod_monitor;
 mod probe;
+mod problems;
 mod rules;
 mod running;
 mod scrape_class;
@@ -29,8 +33,8 @@ use std::time::Duration;
 
 use cluster::{Cluster, DiscoveryStatus};
 use component::{
-    BuildError, ClassifiedError, Component, Context, Event, FailureLog, Footprint, NoExports, Permission,
-    PermissionScope, RuleBlock, RunError, Services, Setup, Stop,
+    BuildError, Component, Context, Event, FailureLog, Footprint, NoExports, Permission, PermissionScope,
+    RuleBlock, RunError, Services, Setup, Stop,
 };
 use futures_util::future::join_all;
 use kubernetes::object::Object;
@@ -44,10 +48,13 @@ use tokio::time::{Instant, sleep_until};
 pub use arguments::{Arguments, ScrapeDefaults};
 use discovery::Discoveries;
 pub use discovery::DiscoveryComponents;
+pub use enforcement::{Enforcement, TrustedMonitors};
+use events::Events;
 use file_access::FileAccess;
 pub use file_access::FileAccessNamespaces;
 use job::{EndpointRole, Job, JobBuilder, JobSource};
 use monitors::Monitors;
+use problems::ProblemGauge;
 use running::RunningJob;
 pub use scrape_class::{ClassMetadata, ScrapeClass};
 use secrets::Secrets;
@@ -82,6 +89,8 @@ const NODE_METADATA: OptionalResource =
 pub trait MonitorKind: Object {
     /// The component's name.
     const COMPONENT: &'static str;
+    /// The kind of the resource.
+    const KIND: &'static str;
     /// The API groups and plural names of the resources that provide targets.
     const TARGETS: &'static [(&'static str, &'static str)];
     /// The resources that only some monitors of this kind need.
@@ -136,6 +145,8 @@ pub struct Operator<K: MonitorKind> {
     inspections: tokio::sync::mpsc::Receiver<MonitorRequest>,
     /// The number of monitors with errors.
     invalid_monitors: IntGauge,
+    problem_gauge: ProblemGauge,
+    events: Events,
     /// Keeps a starting node from being assigned targets until discovery is complete.
     discovery: Option<DiscoveryStatus>,
 }
@@ -177,6 +188,12 @@ impl<K: MonitorKind> Component for Operator<K> {
             None | Some([]) => vec![PermissionScope::Cluster],
             Some(names) => names.iter().cloned().map(PermissionScope::Namespace).collect(),
         };
+        let emits_events = arguments.is_none_or(|arguments| arguments.emit_events);
+        let events = scopes.clone().into_iter().filter(|_| emits_events).map(|scope| Permission {
+            verbs: &["create"],
+            note: if arguments.is_none() { "only with emit_events" } else { "" },
+            ..Permission::watch("", "events", scope)
+        });
         let monitors =
             scopes.into_iter().map(|scope| Permission::watch(K::RESOURCE.group, K::RESOURCE.plural, scope));
         let role = arguments.map_or("", |arguments| &arguments.kubernetes_role);
@@ -198,7 +215,7 @@ impl<K: MonitorKind> Component for Operator<K> {
             ..Permission::watch(resource.group, resource.plural, PermissionScope::Cluster)
         });
 
-        monitors.chain(targets).chain(secret_permissions).chain(optional).collect()
+        monitors.chain(targets).chain(secret_permissions).chain(optional).chain(events).collect()
     }
 
     fn build(arguments: Arguments, setup: &Setup) -> Result<(Self, NoExports), BuildError> {
@@ -221,6 +238,8 @@ impl<K: MonitorKind> Component for Operator<K> {
             is_dirty: true,
             logged_errors: BTreeSet::new(),
             failure_log: FailureLog::default(),
+            problem_gauge: ProblemGauge::new(setup)?,
+            events: Events::default(),
             inspections: Inspection::register_operator(setup),
             discovery: setup.services().get::<Cluster>().map(|cluster| cluster.discovery_status(setup.id())),
             invalid_monitors: setup
@@ -297,7 +316,10 @@ impl<K: MonitorKind> Operator<K> {
             self.secrets = Secrets::new(&access);
         }
         let previous = std::mem::replace(&mut self.monitors, Monitors::new(&arguments));
-        self.monitors.inherit(previous);
+        // The last valid configuration of a job would escape the new settings.
+        if arguments.enforce == self.arguments.enforce {
+            self.monitors.inherit(previous);
+        }
         (self.arguments_changed, self.is_dirty) = (true, true);
         self.targets.update(&arguments);
         self.arguments = arguments;
@@ -421,73 +443,5 @@ impl<K: MonitorKind> Operator<K> {
             current.insert(entry);
         }
         self.logged_errors = current;
-    }
-
-    fn report_health(&mut self, setup: &Setup, statuses: &[WatchStatus], monitors_synced: bool) {
-        let shortage = self.targets.shortage().map(ClassifiedError::from);
-        let errors: Vec<ClassifiedError> =
-            statuses.iter().filter_map(WatchStatus::failure).chain(shortage).collect();
-        let failures: Vec<String> = errors.iter().map(ToString::to_string).collect();
-        let missing: Vec<String> = statuses.iter().filter_map(WatchStatus::missing).collect();
-        self.failure_log.update(setup.id(), &failures.join("; "));
-        // Without the block, this node may have targets that no peer scrapes, so a failure must not delay it.
-        let is_awaited =
-            self.arguments.clustering.as_ref().map_or(failures.is_empty(), |block| block.enabled);
-        let is_complete = self.is_synced && failures.is_empty() && !self.discoveries.is_loading();
-        match &self.discovery {
-            Some(status) if is_complete || !is_awaited => status.complete(),
-            Some(status) => status.incomplete(&failures, self.jobs.values().map(RunningJob::targets).sum()),
-            None => {}
-        }
-        if !failures.is_empty() {
-            return setup.health().unhealthy(ClassifiedError::join(&errors));
-        }
-        if !monitors_synced {
-            return setup.health().healthy(format!("loading {}", K::RESOURCE.plural));
-        }
-        let invalid_monitors: Vec<&MonitorInfo> =
-            self.monitor_infos.iter().filter(|info| !info.reconcile_error.is_empty()).collect();
-        self.invalid_monitors.set(invalid_monitors.len() as i64);
-        let mut monitors_without_targets =
-            self.monitor_infos.iter().filter(|info| info.targets == 0 && info.reconcile_error.is_empty());
-        let unhealthy_jobs: Vec<(&String, ClassifiedError)> =
-            self.jobs.iter().filter_map(|(name, job)| Some((name, job.failure()?))).collect();
-        let targets: usize = self.jobs.values().map(RunningJob::targets).sum();
-        let mut parts =
-            vec![format!("{} {} with {targets} targets", self.monitor_infos.len(), K::RESOURCE.plural)];
-        parts.extend(missing);
-        parts.extend(self.targets.warnings());
-        if let Some(MonitorInfo { namespace, name, reconcile_error, .. }) = invalid_monitors.first() {
-            parts.push(format!(
-                "{} could not be fully applied, for example {namespace}/{name}: {reconcile_error}",
-                invalid_monitors.len()
-            ));
-        }
-        if let Some(MonitorInfo { namespace, name, .. }) = monitors_without_targets.next()
-            && self.targets.is_complete()
-        {
-            parts.push(format!(
-                "{} match no targets, for example {namespace}/{name}",
-                monitors_without_targets.count() + 1
-            ));
-        }
-        if let Some((name, reason)) = unhealthy_jobs.first() {
-            parts.push(format!("{} jobs are unhealthy, for example {name}: {reason}", unhealthy_jobs.len()));
-        }
-        let parts = parts.join(", ");
-        if let Some((_, reason)) = unhealthy_jobs.first()
-            && unhealthy_jobs.len() == self.jobs.values().filter(|job| job.targets() > 0).count()
-        {
-            setup.health().unhealthy(reason.kind.error(parts));
-        } else if let Some(shortage) =
-            targets::describe_shortage(self.jobs.iter().map(|(name, job)| (job.missing_bytes(), name)))
-        {
-            setup.health().degraded(format!("{parts}, {shortage}"));
-        } else if !self.logged_errors.is_empty() {
-            // Unlike `invalid_monitors`, these exclude the monitors whose Secrets are still loading.
-            setup.health().degraded(parts);
-        } else {
-            setup.health().healthy(parts);
-        }
     }
 }

@@ -101,6 +101,10 @@ impl<K: MonitorKind> Monitors<K> {
         self.parsed_monitors.values()
     }
 
+    pub fn get(&self, namespace: &str, name: &str) -> Option<&K> {
+        self.parsed_monitors.get(&kubernetes::object::key(namespace, name)).map(|parsed| &*parsed.monitor)
+    }
+
     /// The Secrets and ConfigMaps that are in use.
     pub fn references(&self) -> impl Iterator<Item = &ObjectRef> {
         self.iter().flat_map(|parsed| &parsed.references)

@@ -24,6 +24,7 @@ struct Spec {
 
 impl MonitorKind for PodMonitor {
     const COMPONENT: &'static str = "prometheus.operator.podmonitors";
+    const KIND: &'static str = "PodMonitor";
     const TARGETS: &'static [(&'static str, &'static str)] = &[("", "pods")];
     const OPTIONAL_RESOURCES: &'static [OptionalResource] = &[NODE_METADATA];
     const FIELDS: unread::Fields = unread::pod_monitor;
@@ -83,5 +84,5 @@ fn job(
 
     rules.extend(builder.class_rules(common)?);
     rules.extend(relabel_configs("relabelings", &endpoint.relabelings, builder.name_scheme(common))?);
-    builder.job(job_name, namespace, endpoint, common, rules, JobSource::Objects(selection))
+    builder.job(job_name, (namespace, name), endpoint, common, rules, JobSource::Objects(selection))
 }

@@ -14,6 +14,7 @@ use super::{MonitorKind, NamedJob, unread};
 
 impl MonitorKind for Probe {
     const COMPONENT: &'static str = "prometheus.operator.probes";
+    const KIND: &'static str = "Probe";
     const TARGETS: &'static [(&'static str, &'static str)] = &[("networking.k8s.io", "ingresses")];
     const FIELDS: unread::Fields = unread::probe;
 
@@ -24,7 +25,7 @@ impl MonitorKind for Probe {
     fn jobs(&self, builder: &JobBuilder<'_>) -> Result<Vec<NamedJob>, String> {
         let (namespace, name) = self.namespaced_name();
         let name = format!("probe/{namespace}/{name}");
-        let job = job(builder, &name, namespace, &self.spec);
+        let job = job(builder, &name, self.namespaced_name(), &self.spec);
         Ok(vec![(name, job)])
     }
 
@@ -33,7 +34,12 @@ impl MonitorKind for Probe {
     }
 }
 
-fn job(builder: &JobBuilder<'_>, name: &str, namespace: &str, raw_spec: &Value) -> Result<Job, String> {
+fn job(
+    builder: &JobBuilder<'_>,
+    name: &str,
+    monitor @ (namespace, _): (&str, &str),
+    raw_spec: &Value,
+) -> Result<Job, String> {
     let spec: ProbeSpec = deserialize(raw_spec)?;
     let common: CommonSpec = deserialize(raw_spec)?;
     // A Probe's `params` is a list, whereas other monitors use a map.
@@ -65,7 +71,7 @@ fn job(builder: &JobBuilder<'_>, name: &str, namespace: &str, raw_spec: &Value) 
     rules.extend(builder.class_rules(&common)?);
     rules.extend(relabel_configs("relabelingConfigs", own_rules, builder.name_scheme(&common))?);
 
-    builder.job(name, namespace, &settings, &common, rules, source)
+    builder.job(name, monitor, &settings, &common, rules, source)
 }
 
 fn static_source(

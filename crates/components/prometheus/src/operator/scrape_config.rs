@@ -29,6 +29,7 @@ const fn for_kubernetes_discovery(group: &'static str, plural: &'static str) -> 
 
 impl MonitorKind for ScrapeConfig {
     const COMPONENT: &'static str = "prometheus.operator.scrapeconfigs";
+    const KIND: &'static str = "ScrapeConfig";
     const TARGETS: &'static [(&'static str, &'static str)] = &[];
     const OPTIONAL_RESOURCES: &'static [OptionalResource] = &[
         for_kubernetes_discovery("", "endpoints"),
@@ -118,7 +119,7 @@ impl ScrapeConfig {
         // `instance` defaults to the address, as for every target.
         rules.extend(relabel_configs("relabelings", &settings.relabelings, builder.name_scheme(&common))?);
 
-        builder.job(job_name, namespace, &settings, &common, rules, source)
+        builder.job(job_name, (namespace, name), &settings, &common, rules, source)
     }
 }
 

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub use kubernetes::DataKind;
+use kubernetes::object::{self, Object as _};
+use kubernetes::permission_hint;
 use kubernetes::{Access, Data, Tracker};
 use parking_lot::Mutex;
 use syntax::Secret;
@@ -66,6 +68,14 @@ impl Secrets {
             None => {
                 self.is_incomplete.store(true, Ordering::Relaxed);
                 Err(format!("{kind} {namespace}/{name} is still loading"))
+            }
+            Some(Err(error)) if error.status == Some(403) => {
+                let resource = match data_kind {
+                    DataKind::Secret => object::Secret::RESOURCE,
+                    DataKind::ConfigMap => object::ConfigMap::RESOURCE,
+                };
+                let hint = permission_hint(resource, namespace, &["get"]);
+                Err(format!("{kind} {namespace}/{name}: {error}; {hint}, resourceNames: [{name:?}]"))
             }
             Some(Err(error)) => Err(format!("{kind} {namespace}/{name}: {error}")),
             Some(Ok(values)) => values

@@ -26,6 +26,7 @@ struct Spec {
 
 impl MonitorKind for ServiceMonitor {
     const COMPONENT: &'static str = "prometheus.operator.servicemonitors";
+    const KIND: &'static str = "ServiceMonitor";
     const TARGETS: &'static [(&'static str, &'static str)] =
         &[("", "endpoints"), ("discovery.k8s.io", "endpointslices"), ("", "services"), ("", "pods")];
     const OPTIONAL_RESOURCES: &'static [OptionalResource] = &[NODE_METADATA];
@@ -57,7 +58,7 @@ impl MonitorKind for ServiceMonitor {
         let job = |(index, endpoint): (usize, &Value)| {
             let name = format!("serviceMonitor/{namespace}/{name}/{index}");
             let job = deserialize(endpoint)
-                .and_then(|endpoint| job(builder, &name, namespace, &endpoint, &common, role));
+                .and_then(|endpoint| job(builder, &name, self.namespaced_name(), &endpoint, &common, role));
             (name, job)
         };
         Ok(endpoints.iter().enumerate().map(job).collect())
@@ -75,7 +76,7 @@ impl MonitorKind for ServiceMonitor {
 fn job(
     builder: &JobBuilder<'_>,
     name: &str,
-    namespace: &str,
+    monitor @ (namespace, _): (&str, &str),
     endpoint: &ScrapeSettings,
     common: &CommonSpec,
     role: EndpointRole,
@@ -87,7 +88,7 @@ fn job(
     rules.extend(builder.class_rules(common)?);
     rules.extend(relabel_configs("relabelings", &endpoint.relabelings, builder.name_scheme(common))?);
 
-    builder.job(name, namespace, endpoint, common, rules, JobSource::Objects(selection))
+    builder.job(name, monitor, endpoint, common, rules, JobSource::Objects(selection))
 }
 
 /// Appends the operator's rules in order.

@@ -1,10 +1,14 @@
 //! Converts the discovered label sets of a job to its targets.
 
+use std::time::Duration;
+
 use model::labels::LabelMapping;
 use model::relabel::Rules;
 use model::{LabelsBuilder, duration};
 
 use crate::scrape;
+
+const INTERVAL_LABEL: &str = "__scrape_interval__";
 
 /// The relabeling of a job. Equal values produce the same targets from the same discovered labels.
 #[derive(PartialEq)]
@@ -12,11 +16,13 @@ pub(super) struct TargetRules {
     /// Added before relabeling, unless discovery has set them.
     default_labels: Vec<(String, String)>,
     pub rules: Rules,
+    /// The lower bound of an interval that the rules or the discovery set.
+    min_interval: Duration,
 }
 
 impl TargetRules {
-    pub fn new(arguments: &scrape::Arguments, rules: Rules) -> Self {
-        Self { default_labels: default_labels(arguments), rules }
+    pub fn new(arguments: &scrape::Arguments, rules: Rules, min_interval: Duration) -> Self {
+        Self { default_labels: default_labels(arguments), rules, min_interval }
     }
 
     /// Adds the default labels that are missing, and returns them.
@@ -45,6 +51,14 @@ impl LabelMapping for TargetRules {
             return false;
         }
 
+        if labels
+            .get(INTERVAL_LABEL)
+            .and_then(duration::parse)
+            .is_some_and(|interval| interval < self.min_interval)
+        {
+            labels.set(INTERVAL_LABEL, &duration::format(self.min_interval));
+        }
+
         // Remove unchanged defaults: the scraper adds them again, and each label uses memory.
         for (name, value) in added {
             if name.starts_with("__") && labels.get(name) == Some(value) {
@@ -67,7 +81,7 @@ fn default_labels(arguments: &scrape::Arguments) -> Vec<(String, String)> {
         parameters.filter_map(|(name, values)| Some((format!("__param_{name}"), values.first()?.clone())));
     let builtin = [
         ("job", arguments.job_name.clone()),
-        ("__scrape_interval__", duration::format(arguments.scrape_interval)),
+        (INTERVAL_LABEL, duration::format(arguments.scrape_interval)),
         ("__scrape_timeout__", duration::format(arguments.scrape_timeout)),
         ("__metrics_path__", arguments.metrics_path.clone()),
         ("__scheme__", arguments.scheme.clone()),

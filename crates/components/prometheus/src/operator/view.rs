@@ -73,10 +73,19 @@ impl<K: MonitorKind> Operator<K> {
             job: job.clone(),
         };
 
-        let views = self.monitors.iter().zip(&self.monitor_infos).map(|(parsed, info)| MonitorView {
-            error: info.reconcile_error.clone(),
-            jobs: parsed.jobs.iter().map(job_view).collect(),
-            ..MonitorView::without_jobs(&*parsed.monitor)
+        let views = self.monitors.iter().zip(&self.monitor_infos).map(|(parsed, info)| {
+            let mut view = MonitorView {
+                error: info.reconcile_error.clone(),
+                jobs: parsed.jobs.iter().map(job_view).collect(),
+                ..MonitorView::without_jobs(&*parsed.monitor)
+            };
+
+            // `ignore_namespace_selectors` can replace the namespaces of the spec.
+            let applied = parsed.jobs.values().find_map(|job| job.source.objects());
+            if let Some((selection, applied)) = view.selection.as_mut().zip(applied) {
+                selection.namespaces.clone_from(&applied.namespaces);
+            }
+            view
         });
         views.collect()
     }

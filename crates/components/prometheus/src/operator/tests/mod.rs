@@ -1,6 +1,8 @@
 //! End-to-end tests of each kind of monitor against a mock API server.
 
 mod discovery;
+mod enforcement;
+mod events;
 mod fields;
 mod mechanisms;
 
@@ -467,7 +469,7 @@ async fn targets_update_while_monitor_or_server_fails() {
     until("the first pod", || harness.targets().len() == 1).await;
     server.apply(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "ca", "namespace": "shop"}, "data": {"ca": "garbage"}}));
     server.apply(endpoint(json!({"tlsConfig": {"ca": {"configMap": {"name": "ca", "key": "ca"}}}})));
-    harness.wait_for_health("could not be fully applied, for example shop/web").await;
+    harness.wait_for_health("could not be fully applied in the namespace shop, for example shop/web").await;
     server.apply(json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "new", "namespace": "shop"},
         "spec": {"containers": [{"name": "c", "ports": [{"name": "http", "containerPort": 2}]}]},

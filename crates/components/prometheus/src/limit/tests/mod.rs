@@ -1,5 +1,7 @@
 //! Tests of `prometheus.limit` on one node. `scrape::tests::limits` covers a cluster.
 
+mod fairness;
+
 use std::path::Path;
 
 use component::{Services, TapFilter};
@@ -241,13 +243,14 @@ async fn shared_budget_is_spent_only_from_the_grant_of_the_latest_round() {
     let batch = scraped("a/x b/x c/x");
     let rejected = || limiter.admit(&batch, true, 0).map_or(0, |rejection| rejection.rows.len());
     assert_eq!(rejected(), 3);
-    let grant = ledger::Grant { nodes: 2, changes: [("x".to_owned(), 1)].into(), unused: Vec::new() };
+    let grant = ledger::Grant { nodes: 2, changes: [("x".to_owned(), 1)].into(), ..Default::default() };
     limiter.accounts.report(2);
     for (round, expected) in [(1, 3), (2, 2), (2, 2)] {
         limiter.accounts.apply(round, &grant, 0);
         assert_eq!(rejected(), expected);
     }
-    assert_eq!(limiter.accounts.get("new").available(own_series::Funding::Allowance), 2);
+    let owner = workloads::Owner::of(&batch.layout.iter().next().unwrap());
+    assert_eq!(limiter.accounts.get("new").available(own_series::Funding::Allowance, owner), 2);
 }
 
 #[tokio::test]
