@@ -1,15 +1,19 @@
 //! `loki.enrich`: copies labels from discovered targets to matching lines, once per stream of a batch.
 
+use std::collections::BTreeMap;
+
 use component::{BuildError, Enrichment, Fanout, Setup, Target, Transform};
 use model::Labels;
 use model::flow::Consume as _;
 use model::logs::{Lines, Logs};
-use syntax::{Block, Stability};
+use prometheus::IntCounter;
+use syntax::Block;
 
 use crate::LogsReceiver;
 
 /// Adds labels of discovered targets to log lines.
 #[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "Arguments::check")]
 pub struct Arguments {
     /// Receivers to forward log lines to.
     #[syntax(required)]
@@ -24,6 +28,15 @@ pub struct Arguments {
     pub logs_match_label: String,
     /// Names of the target labels to copy. If empty, all labels are copied.
     pub labels_to_copy: Vec<String>,
+    /// Labels to set on lines that match no target. They overwrite labels of the same name. Alloy does not
+    /// have this argument.
+    pub unmatched_labels: BTreeMap<String, String>,
+}
+
+impl Arguments {
+    fn check(&self) -> Result<(), String> {
+        crate::labels::check_argument("unmatched_labels", &self.unmatched_labels)
+    }
 }
 
 /// Exports of `loki.enrich`.
@@ -35,19 +48,35 @@ pub struct Exports {
 }
 
 /// The lookup table for one set of arguments.
-pub struct Enrich(Enrichment);
+pub struct Enrich {
+    targets: Enrichment,
+    unmatched_labels: Labels,
+    unmatched_lines: IntCounter,
+}
 
 impl Transform for Enrich {
     const NAME: &'static str = "loki.enrich";
-    const STABILITY: Stability = Stability::Experimental;
     const ACTIVITY: &'static str = "enriching";
     type Signal = Logs;
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(arguments: &Arguments, _: &Setup) -> Result<Self, BuildError> {
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let Arguments { targets, target_match_label, logs_match_label, labels_to_copy, .. } = arguments;
-        Ok(Self(Enrichment::new(targets, target_match_label, logs_match_label, labels_to_copy)))
+        let help = "Total number of lines that matched no target and got unmatched_labels.";
+
+        Ok(Self {
+            targets: Enrichment::new(targets, target_match_label, logs_match_label, labels_to_copy),
+            unmatched_labels: arguments
+                .unmatched_labels
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.as_str()))
+                .collect(),
+            unmatched_lines: setup
+                .metrics()
+                .counter("collector_enrich_unmatched_total", help)
+                .map_err(BuildError::new)?,
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<LogsReceiver> {
@@ -59,7 +88,18 @@ impl Transform for Enrich {
     }
 
     fn apply(&self, lines: Lines<'_>, next: &Fanout<Logs>) {
-        let streams: Vec<Labels> = lines.streams.iter().map(|labels| self.0.enrich(labels)).collect();
+        let targets = Vec::from_iter(lines.streams.iter().map(|labels| self.targets.target_of(labels)));
+        if !self.unmatched_labels.is_empty() && targets.contains(&None) {
+            let unmatched = lines.entries.iter().filter(|entry| targets[entry.stream as usize].is_none());
+            self.unmatched_lines.inc_by(unmatched.count() as u64);
+        }
+
+        let enrich =
+            |(labels, target): (&Labels, Option<&Labels>)| match target.unwrap_or(&self.unmatched_labels) {
+                added if added.is_empty() => labels.clone(),
+                added => labels.iter().chain(added.iter()).collect(),
+            };
+        let streams: Vec<Labels> = lines.streams.iter().zip(targets).map(enrich).collect();
         next.consume(Lines { streams: &streams, ..lines });
     }
 }

@@ -95,6 +95,7 @@ pub static COMPONENTS: &[Registration] = &[
         Related::Series,
     )),
     Registration::of::<TransformComponent<Counted<processor::k8sattributes::K8sAttributes>>>(Replicas::Local),
+    Registration::of::<TransformComponent<Counted<processor::limit::Limit>>>(Replicas::Local),
     Registration::of::<TransformComponent<Counted<processor::memory_limiter::MemoryLimiter>>>(
         Replicas::Local,
     ),

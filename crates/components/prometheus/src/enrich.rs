@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use component::{
-    BuildError, Fanout, LabelEditor, MetricsReceiver, Parts, Setup, Stability, Target, Transform,
-};
+use component::{BuildError, Fanout, LabelEditor, MetricsReceiver, Parts, Setup, Target, Transform};
 use model::flow::{Consume as _, CopyCost, Samples};
 use model::transform::LayoutMapper;
 use model::{Batch, Labels, LabelsBuilder};
+use prometheus::IntCounter;
 use syntax::Block;
 
 use crate::relabel_warnings::RelabelReporter;
@@ -34,6 +33,9 @@ pub struct Arguments {
     pub metrics_match_label: String,
     /// List of labels to copy from discovered targets to metrics. If empty, all labels are copied.
     pub labels_to_copy: Vec<String>,
+    /// Labels to set on series that match no target. They overwrite labels of the same name. Alloy does not
+    /// have this argument.
+    pub unmatched_labels: BTreeMap<String, String>,
 }
 
 impl Arguments {
@@ -81,11 +83,11 @@ pub struct Enrich {
     lookup: TargetLookup,
     cache: LayoutMapper,
     reporter: RelabelReporter,
+    unmatched: IntCounter,
 }
 
 impl Transform for Enrich {
     const NAME: &'static str = "prometheus.enrich";
-    const STABILITY: Stability = Stability::Experimental;
     const ACTIVITY: &'static str = "enriching";
     type Signal = Samples;
     type Arguments = Arguments;
@@ -95,8 +97,17 @@ impl Transform for Enrich {
         let lookup = TargetLookup::new(arguments);
         let size = setup.metrics().gauge("alloy_prometheus_target_cache_size", "Total size of targets cache");
         size.map_err(BuildError::new)?.set(lookup.targets.len() as i64);
+        let help = "Total number of new series that matched no target and got unmatched_labels.";
+        let unmatched =
+            setup.metrics().counter("collector_enrich_unmatched_total", help).map_err(BuildError::new)?;
+
         // Cache the result for all live series, as `prometheus.relabel` does.
-        Ok(Self { lookup, cache: LayoutMapper::new(usize::MAX), reporter: RelabelReporter::new(setup) })
+        Ok(Self {
+            lookup,
+            cache: LayoutMapper::new(usize::MAX),
+            reporter: RelabelReporter::new(setup),
+            unmatched,
+        })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<MetricsReceiver> {
@@ -109,7 +120,9 @@ impl Transform for Enrich {
 
     fn apply(&self, batch: Batch, next: &Fanout) {
         let mut edit = |labels: &mut LabelsBuilder| {
-            self.lookup.enrich(labels);
+            if !self.lookup.enrich(labels) && !self.lookup.unmatched.is_empty() {
+                self.unmatched.inc();
+            }
             true
         };
         let batch = self.cache.map(batch, &mut edit);
@@ -141,6 +154,8 @@ pub struct TargetLookup {
     metric_labels: Vec<String>,
     /// The labels to copy, by key.
     targets: HashMap<Box<[u8]>, Labels>,
+    /// The labels for series without a target.
+    unmatched: Labels,
 }
 
 impl TargetLookup {
@@ -158,16 +173,26 @@ impl TargetLookup {
             // If several targets have the same key, the last one wins.
             targets.insert(key.into(), target.iter().filter(|(name, _)| should_copy(name)).collect());
         }
-        Self { metric_labels: pairs.into_iter().map(|(_, metric)| metric.to_owned()).collect(), targets }
+        Self {
+            metric_labels: pairs.into_iter().map(|(_, metric)| metric.to_owned()).collect(),
+            targets,
+            unmatched: arguments
+                .unmatched_labels
+                .iter()
+                .map(|(name, value)| (name.as_str(), value.as_str()))
+                .collect(),
+        }
     }
 
-    /// Adds the labels of the matching target, if there is one.
-    pub fn enrich(&self, labels: &mut LabelsBuilder) {
-        let Some(key) = key(self.metric_labels.iter().map(|name| labels.get(name))) else { return };
-        let Some(copied) = self.targets.get(&*key) else { return };
-        for (name, value) in copied.iter() {
+    /// Adds the labels of the matching target, or else `unmatched_labels`. Returns whether a target matches.
+    pub fn enrich(&self, labels: &mut LabelsBuilder) -> bool {
+        let key = key(self.metric_labels.iter().map(|name| labels.get(name)));
+        let target = key.and_then(|key| self.targets.get(&*key));
+
+        for (name, value) in target.unwrap_or(&self.unmatched).iter() {
             labels.set(name, value);
         }
+        target.is_some()
     }
 }
 
@@ -217,6 +242,23 @@ mod tests {
         let (component, exports) =
             TransformComponent::<Enrich>::build(decode(source, &receiver).unwrap(), &setup).unwrap();
         Harness { component, exports, queue, receiver, setup }
+    }
+
+    #[test]
+    fn unmatched_labels_replace_those_that_a_series_claims() {
+        let harness = harness(
+            "target_match_label = \"host\"\nlabels_to_copy = [\"zone\"]\nunmatched_labels = {zone = \"none\"}",
+        );
+
+        for (labels, zone) in [
+            (&[("host", "b"), ("zone", "z1")][..], "z2"),
+            (&[("host", "c"), ("zone", "z1")], "none"),
+            (&[], "none"),
+        ] {
+            let enriched = harness.enriched(labels);
+            assert!(enriched.contains(zone) && !enriched.contains("z1"), "{enriched}");
+        }
+        assert!(harness.setup.metrics().text().contains("collector_enrich_unmatched_total 2"));
     }
 
     impl Harness {

@@ -4,6 +4,7 @@
 pub mod http;
 pub mod kubernetes;
 pub mod s3;
+pub mod teams;
 pub mod vault;
 
 use ::kubernetes::object::{ConfigMap, Secret};
@@ -22,6 +23,7 @@ pub static COMPONENTS: &[Registration] = &[
     Registration::of::<RemoteComponent<http::Http>>(Replicas::Local),
     Registration::of::<RemoteComponent<ObjectReader<ConfigMap>>>(Replicas::Local),
     Registration::of::<RemoteComponent<ObjectReader<Secret>>>(Replicas::Local),
+    Registration::of::<teams::Teams>(Replicas::Local),
     Registration::of::<RemoteComponent<s3::S3>>(Replicas::Local),
     Registration::of::<RemoteComponent<vault::Vault>>(Replicas::Local),
 ];

@@ -31,6 +31,7 @@ mod sizing;
 mod spool;
 mod spooler;
 mod status;
+mod tenant_id;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -64,6 +65,7 @@ pub use response::{Meaning, Outcome, RejectedRows, Response, wording};
 pub use retry::retry_after;
 pub use spool::{Cause, Inspection, Log, Losses, Problem, inspect, is_in_use, rows_on_disk};
 pub use status::{Failure, LogRateLimiter, Status};
+pub use tenant_id::{MAX_TENANT_BYTES, is_valid_tenant};
 pub use worker::{DrainResult, FINAL_RESPONSE_TIMEOUT, Undelivered};
 
 #[doc(hidden)]

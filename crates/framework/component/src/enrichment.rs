@@ -34,14 +34,14 @@ impl Enrichment {
     /// Returns `labels` merged with the labels of the matching target, if there is one.
     #[must_use]
     pub fn enrich(&self, labels: &Labels) -> Labels {
-        let Some(target) = labels.get(&self.label).and_then(|value| self.targets.get(value)) else {
-            return labels.clone();
-        };
-        let mut builder = labels.to_builder();
-        for (name, value) in target.iter() {
-            builder.set(name, value);
-        }
-        builder.build()
+        self.target_of(labels)
+            .map_or_else(|| labels.clone(), |target| labels.iter().chain(target.iter()).collect())
+    }
+
+    /// Returns the labels to copy from the matching target, if there is one.
+    #[must_use]
+    pub fn target_of(&self, labels: &Labels) -> Option<&Labels> {
+        self.targets.get(labels.get(&self.label)?)
     }
 }
 

@@ -19,6 +19,7 @@ mod rejected_ratio;
 mod remainder;
 mod replacement_buffer;
 mod running_endpoint;
+mod tenant;
 mod transfer;
 mod transport;
 mod writer;
@@ -38,6 +39,7 @@ pub use outputs::Outputs;
 pub use post::{EXCERPT_BYTES, HttpResponse, Poster, PosterConfig, headers};
 pub use queue_dirs::{endpoint_dir, is_drained, remove_if_drained};
 pub use queued::QueuedEndpoint;
+pub use tenant::{TENANT_HEADER, TenantRouting};
 pub use transport::Transport;
 pub use writer::{
     EXIT_DEADLINE, EndpointError, EndpointState, NamedConsumer, RunningDelivery, StartedEndpoint, Writer,

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use component::{ClassifiedError, UnstableFeature};
+use model::logs::TENANT;
 use net::{HttpClientConfig, HttpUrl};
 use sink::DiskQueue;
+use sink::TenantRouting;
 use syntax::{Block, ByteSize, Secret};
 
 /// Sends log lines to Loki or another server that implements its push API.
@@ -69,6 +71,10 @@ pub struct Endpoint {
     /// Disk buffer for lines while the endpoint is unreachable. Not available in Alloy.
     #[syntax(block)]
     pub disk_queue: DiskQueue,
+    /// Sends each line to the tenant that one of its labels names, in place of `__tenant_id__` and `tenant_id`.
+    /// All endpoints must use the same `label` and `drop_label`. Not available in Alloy.
+    #[syntax(block)]
+    pub tenant: Option<TenantRouting>,
 }
 
 /// In-memory queue and concurrency settings of the endpoint.
@@ -110,6 +116,9 @@ pub struct Wal {
 impl Arguments {
     fn validate(&self) -> Result<(), ClassifiedError> {
         crate::labels::check_argument("external_labels", &self.external_labels)?;
+        if !self.endpoint.is_sorted_by(|a, b| a.tenant_label() == b.tenant_label()) {
+            return Err("the tenant blocks of all endpoints must have the same label and drop_label; use one component for each".into());
+        }
         sink::validate_endpoints(
             &self.endpoint,
             |endpoint| (&endpoint.name, &endpoint.url),
@@ -133,6 +142,17 @@ impl Arguments {
 }
 
 impl Endpoint {
+    /// Returns the label that names the tenant, and whether it is removed.
+    fn tenant_label(&self) -> (&str, bool) {
+        let routing = self.tenant.as_ref().filter(|routing| routing.label != TENANT);
+        routing.map_or((TENANT, true), |routing| (&routing.label, routing.drop_label))
+    }
+
+    /// Returns the tenant of lines that specify none, which can be empty.
+    pub(super) fn default_tenant(&self) -> &str {
+        self.tenant.as_ref().map_or(&self.tenant_id, |routing| &routing.default)
+    }
+
     /// Runs the checks that do not depend on the host.
     fn validate(&self) -> Result<(), ClassifiedError> {
         if self.remote_timeout.is_zero() {
@@ -140,6 +160,16 @@ impl Endpoint {
         }
         http::HeaderValue::from_str(&self.tenant_id)
             .map_err(|_| "tenant_id is not a valid HTTP header value")?;
+        if self.tenant.is_some() {
+            if !self.tenant_id.is_empty() {
+                return Err(
+                    "tenant_id cannot be combined with the block tenant; set its default instead".into()
+                );
+            }
+            TenantRouting::check_headers(
+                self.headers.keys().chain(self.http_client.http_headers.keys()).map(String::as_str),
+            )?;
+        }
         self.disk_queue.validate()?;
         self.http_client.validate_tls()?;
         sink::headers(&self.headers)?;

@@ -35,6 +35,7 @@ pub use arguments::Arguments;
 use arguments::Endpoint;
 pub use block::{Block, Blocks, SealedBlock};
 use metrics::Metrics;
+use open_blocks::StreamSettings;
 use open_blocks::{MAX_OPEN_TIME, OpenBlocks, SHARDS};
 use protocol::{Loki, ORG_ID, Options};
 
@@ -106,7 +107,7 @@ impl Writer for Write {
         arguments.external_labels.iter().for_each(|(name, value)| footprint.add(name, value));
         for endpoint in &arguments.endpoint {
             sink::declare_headers(&endpoint.headers, footprint);
-            footprint.add("tenant", &endpoint.tenant_id);
+            footprint.add("tenant", endpoint.default_tenant());
         }
     }
 
@@ -175,7 +176,10 @@ impl Writer for Write {
         let external = arguments.external_labels.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         let sizes = arguments.endpoint.iter().map(|endpoint| size(endpoint.batch_size));
         self.blocks.reconfigure(
-            external.collect(),
+            StreamSettings {
+                external_labels: external.collect(),
+                tenant: arguments.endpoint.iter().find_map(|endpoint| endpoint.tenant.clone()),
+            },
             max_streams(arguments),
             sizes.min().unwrap_or(usize::MAX),
         );
@@ -205,7 +209,7 @@ fn max_streams(arguments: &Arguments) -> usize {
 /// Builds the request options. `header` is the tenant from `headers`, used if `tenant_id` is empty.
 fn options(target: &EndpointConfig, header: Option<HeaderValue>) -> Options {
     let endpoint = &target.endpoint;
-    let tenant = HeaderValue::from_str(&endpoint.tenant_id).ok().filter(|tenant| !tenant.is_empty());
+    let tenant = HeaderValue::from_str(endpoint.default_tenant()).ok().filter(|tenant| !tenant.is_empty());
     Options {
         tenant: tenant.or(header),
         batch_size: size(endpoint.batch_size),

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
+use delivery::is_valid_tenant;
 use hashbrown::{HashMap, HashSet};
 use model::flow::Consume as _;
 use model::logs::{Entry, Lines, Pairs, TENANT};
@@ -17,6 +18,7 @@ use model::{Labels, Receipt};
 use parking_lot::Mutex;
 use prost::encoding::{encode_varint, encoded_len_varint};
 use sink::Outputs;
+use sink::TenantRouting;
 
 use super::block::{BlockContent, Blocks, SealedBlock};
 
@@ -43,11 +45,18 @@ const TAG_3: u8 = 3 << 3 | 2;
 const TAG_1_NUMBER: u8 = 1 << 3;
 const TAG_2_NUMBER: u8 = 2 << 3;
 
+/// How the labels and the tenant of a stream are determined.
+#[derive(Default)]
+pub(super) struct StreamSettings {
+    /// Labels to add to streams that lack them.
+    pub external_labels: Labels,
+    pub tenant: Option<TenantRouting>,
+}
+
 /// The open blocks of a component.
 pub(super) struct OpenBlocks {
     shards: [Mutex<Shard>; SHARDS],
-    /// Labels to add to streams that lack them.
-    external_labels: ArcSwap<Labels>,
+    settings: ArcSwap<StreamSettings>,
     /// The maximum number of streams in a block.
     max_streams: AtomicUsize,
     /// The maximum size of a block, which its last line may exceed.
@@ -95,7 +104,7 @@ struct Stream {
 }
 
 impl Stream {
-    fn new(labels: &Labels, external_labels: &Labels) -> Self {
+    fn new(labels: &Labels, StreamSettings { external_labels, tenant: routing }: &StreamSettings) -> Self {
         // For duplicate names, the last value wins.
         let merged: Labels;
         let labels = if external_labels.is_empty() {
@@ -104,12 +113,18 @@ impl Stream {
             merged = external_labels.iter().chain(labels.iter()).collect();
             &merged
         };
-        let text = crate::labels::text(labels.iter());
+        let tenant = match routing {
+            Some(routing) => labels.get(&routing.label).filter(|tenant| is_valid_tenant(tenant)),
+            None => labels.get(TENANT),
+        };
+        let dropped = routing.as_ref().filter(|routing| routing.drop_label && tenant.is_some());
+        let is_sent = |name: &str| dropped.is_none_or(|routing| routing.label != name);
+
+        let text = crate::labels::text(labels.iter().filter(|(name, _)| is_sent(name)));
         let mut hasher = DefaultHasher::new();
         text.hash(&mut hasher);
         let hash = hasher.finish();
-        let tenant = labels.get(TENANT).unwrap_or_default().into();
-        Self { labels: text, hash, tenant, shard: hash as usize % SHARDS }
+        Self { labels: text, hash, tenant: tenant.unwrap_or_default().into(), shard: hash as usize % SHARDS }
     }
 }
 
@@ -117,7 +132,7 @@ impl OpenBlocks {
     pub fn new(outputs: Arc<Outputs<Blocks>>) -> Self {
         Self {
             shards: Default::default(),
-            external_labels: ArcSwap::default(),
+            settings: ArcSwap::default(),
             max_streams: AtomicUsize::new(usize::MAX),
             max_bytes: AtomicUsize::new(MAX_BLOCK_BYTES),
             outputs,
@@ -125,8 +140,8 @@ impl OpenBlocks {
     }
 
     /// Applies new arguments. `batch_size` is the smallest of all endpoints.
-    pub fn reconfigure(&self, external_labels: Labels, max_streams: usize, batch_size: usize) {
-        self.external_labels.store(Arc::new(external_labels));
+    pub fn reconfigure(&self, settings: StreamSettings, max_streams: usize, batch_size: usize) {
+        self.settings.store(Arc::new(settings));
         self.max_streams.store(max_streams, Ordering::Relaxed);
         self.max_bytes.store((batch_size / MIN_BLOCKS_PER_REQUEST).min(MAX_BLOCK_BYTES), Ordering::Relaxed);
     }
@@ -191,9 +206,9 @@ impl OpenBlocks {
 
     /// Appends a batch of lines.
     pub fn append_batch(&self, lines: Lines<'_>) {
-        let external_labels = self.external_labels.load();
+        let settings = self.settings.load();
         let streams: Vec<Stream> =
-            lines.streams.iter().map(|labels| Stream::new(labels, &external_labels)).collect();
+            lines.streams.iter().map(|labels| Stream::new(labels, &settings)).collect();
         let mut entries: Vec<&Entry<'_>> = lines.entries.iter().collect();
         if !entries.is_sorted_by_key(|entry| entry.stream) {
             entries.sort_by_key(|entry| entry.stream); // stable, so each stream stays in order

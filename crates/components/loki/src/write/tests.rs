@@ -79,6 +79,39 @@ async fn lines_arrive_as_they_were_sent() {
     assert!(api_setup.metrics().text().contains("loki_source_api_entries_written 3\n"));
 }
 
+#[tokio::test]
+async fn tenant_block_takes_the_tenant_only_from_its_label() {
+    let (_server, loki, url) = receiver(&[]);
+    let dir = tempfile::tempdir().unwrap();
+    let block = "tenant {\nlabel = \"team\"\ndefault = \"platform\"\ndrop_label = true\n}";
+    let (component, input, _) = write(dir.path(), &url, block);
+
+    send(&input, &[("app", "a"), ("team", "shop"), ("__tenant_id__", "ads")], &["x"], &Receipt::default());
+    send(&input, &[("app", "a"), ("__tenant_id__", "ads")], &["x"], &Receipt::default());
+    assert_eq!(shut_down(component).await, (0, 0));
+
+    let mut requests = loki.requests.lock().clone();
+    requests.retain(|(_, bytes)| *bytes > 0);
+    requests.sort();
+    let bytes = requests[0].1;
+    assert_eq!(
+        requests,
+        ["platform", "shop"].map(|tenant| (Some(tenant.to_owned()), bytes)),
+        "both have the same labels"
+    );
+
+    let endpoint =
+        |extra: &str| format!("endpoint {{\nurl = \"http://localhost/{}\"\n{extra}\n}}\n", extra.len());
+    for (source, expected) in [
+        (endpoint(block) + &endpoint(""), "same label"),
+        (endpoint(&format!("tenant_id = \"a\"\n{block}")), "cannot be combined"),
+        (endpoint(&format!("headers = {{\"X-Scope-OrgID\" = \"a\"}}\n{block}")), "also set"),
+    ] {
+        let error = syntax::decode_str::<Arguments>(&source, &Scope::new()).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
 /// Shuts a component down, and returns the numbers of lines lost and left on disk.
 async fn shut_down(component: WriterComponent<Write>) -> (u64, u64) {
     let results = component.shutdown(Duration::from_secs(10)).await;

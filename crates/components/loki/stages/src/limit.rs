@@ -1,14 +1,15 @@
 //! `stage.limit`: rate-limits lines.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
-use component::BuildError;
+use component::{BuildError, Eviction, RateLimits, Rates};
 use model::{PauseGuard, Receipt};
 use pacing::{Refill, TokenBucket};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use reassembly::ReleaseScope;
+use self_metrics::{AccountEntry, LossCause, items};
 use syntax::Block;
 
 use super::row::Row;
@@ -21,22 +22,38 @@ const MIN_VALUES: usize = 10_000;
 /// time that the timer and a resumed source need to react, so that the full rate is reached.
 const LEAD_SECONDS: f64 = 1.0;
 
+syntax::text_enum! {
+    /// What a rate counts.
+    pub enum RateUnit {
+        /// Lines.
+        Lines = "lines",
+        /// The bytes of lines and their structured metadata. A line that is larger than the burst never passes.
+        Bytes = "bytes",
+    }
+}
+
 /// Limits the rate of lines. Lines above the rate are delayed or dropped.
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Limit::check")]
 pub struct Limit {
-    /// Maximum sustained rate in lines per second. Must be greater than 0.
+    /// Maximum sustained rate per second, in `unit`. Must be greater than 0.
     #[syntax(required)]
     pub rate: f64,
-    /// Maximum number of lines in a burst. Must be greater than 0.
+    /// Maximum size of a burst, in `unit`. Must be greater than 0.
     #[syntax(required)]
-    pub burst: u32,
+    pub burst: u64,
+    /// What `rate` and `burst` count. `bytes` requires `drop = true`. Alloy does not have this argument.
+    #[syntax(default = RateUnit::Lines)]
+    pub unit: RateUnit,
     /// Whether lines above the rate are dropped. If not, they are delayed in a buffer of up to 64 MiB, and
     /// the file, container or connection that they came from is paused.
     pub drop: bool,
     /// Applies a separate limit to each value of this label. Lines without the label are not limited.
     /// Requires `drop = true`.
     pub by_label_name: String,
+    /// Rates that replace `rate`, by value of `by_label_name`. `burst` scales with them. 0 means no limit.
+    /// Alloy does not have this argument.
+    pub overrides: BTreeMap<String, f64>,
     /// Maximum number of values of `by_label_name` to track. Values below 10000 are raised to 10000.
     #[syntax(default = MIN_VALUES)]
     pub max_distinct_labels: usize,
@@ -44,8 +61,12 @@ pub struct Limit {
 
 impl Limit {
     fn check(&self) -> Result<(), String> {
-        if !(self.rate > 0.0 && self.burst > 0) {
-            return Err("rate and burst must be greater than 0".to_owned());
+        self.rates().check()?;
+        if self.unit == RateUnit::Bytes && !self.drop {
+            return Err("unit = \"bytes\" requires drop = true".to_owned());
+        }
+        if !self.overrides.is_empty() && self.by_label_name.is_empty() {
+            return Err("overrides requires by_label_name".to_owned());
         }
         if !self.by_label_name.is_empty() && !self.drop {
             return Err("by_label_name requires drop = true".to_owned());
@@ -53,8 +74,13 @@ impl Limit {
         Ok(())
     }
 
+    fn rates(&self) -> Rates {
+        let max_values = self.max_distinct_labels.max(MIN_VALUES);
+        Rates { rate: self.rate, burst: self.burst as f64, overrides: self.overrides.clone(), max_values }
+    }
+
     fn bucket(&self) -> TokenBucket {
-        TokenBucket::new(self.rate, f64::from(self.burst), Refill::Continuous, Instant::now())
+        TokenBucket::new(self.rate, self.burst as f64, Refill::Continuous, Instant::now())
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
@@ -62,17 +88,16 @@ impl Limit {
         if !self.drop {
             return Ok(Box::new(DelayingLimiter::new(self, context)?));
         }
-        let help = "A count of all log lines dropped as a result of a pipeline stage";
-        let names = &["label_name", "label_value"];
-        let by_label = (!self.by_label_name.is_empty())
-            .then(|| context.metrics.counters("loki_process_dropped_lines_by_label_total", help, names));
+        context.metrics.account().track(AccountEntry::lost(items::LOG_ENTRIES, LossCause::Limit), &dropped);
+
+        let by_label =
+            (!self.by_label_name.is_empty()).then(|| LabelLimits::new(self, context)).transpose()?;
         let reset = "stage.limit reset its per-label limits; raise max_distinct_labels";
         Ok(Box::new(DroppingLimiter {
             block: self.clone(),
             bucket: Mutex::new(self.bucket()),
-            buckets: Mutex::default(),
+            by_label,
             dropped,
-            by_label: by_label.transpose().map_err(BuildError::new)?,
             reset: context.limit_warning("limit_distinct_labels", reset)?,
         }))
     }
@@ -81,48 +106,56 @@ impl Limit {
 /// Drops the lines above the rate.
 struct DroppingLimiter {
     block: Limit,
+    /// The limit of all lines, unless there is one for each value of a label.
     bucket: Mutex<TokenBucket>,
-    buckets: Mutex<HashMap<String, TokenBucket>>,
+    by_label: Option<LabelLimits>,
     dropped: IntCounter,
-    by_label: Option<IntCounterVec>,
     reset: Warning,
+}
+
+struct LabelLimits {
+    limits: RateLimits,
+    dropped: IntCounterVec,
+}
+
+impl LabelLimits {
+    fn new(block: &Limit, context: &BuildContext<'_>) -> Result<Self, BuildError> {
+        let help = "A count of all log lines dropped as a result of a pipeline stage";
+        let names = &["label_name", "label_value"];
+        let dropped = context.metrics.counters("loki_process_dropped_lines_by_label_total", help, names);
+
+        let limits = RateLimits::new(block.rates(), block.unit.as_str(), context.metrics)?;
+        Ok(Self { limits, dropped: dropped.map_err(BuildError::new)? })
+    }
+}
+
+impl DroppingLimiter {
+    fn admits(&self, row: &Row<'_>) -> bool {
+        let cost = match self.block.unit {
+            RateUnit::Lines => 1,
+            RateUnit::Bytes => {
+                let metadata = row.metadata.iter().map(|(name, value)| name.len() + value.len());
+                (row.line.len() + metadata.sum::<usize>()).max(1)
+            }
+        };
+        let Some(by_label) = &self.by_label else { return self.bucket.lock().try_take(cost, Instant::now()) };
+        let Some(value) = row.labels.get(&self.block.by_label_name) else { return true };
+
+        let taken = by_label.limits.take(&value, cost);
+        if taken.eviction != Eviction::None {
+            by_label.dropped.reset();
+            self.reset.add(u64::from(taken.eviction == Eviction::All));
+        }
+        if taken.amount == 0 {
+            by_label.dropped.with_label_values(&[&self.block.by_label_name, &*value]).inc();
+        }
+        taken.amount > 0
+    }
 }
 
 impl Stage for DroppingLimiter {
     fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
-        let limit = &self.block;
-        let Some(by_label) = &self.by_label else {
-            if self.bucket.lock().try_take(1, Instant::now()) {
-                next(row)
-            } else {
-                self.dropped.inc()
-            }
-            return;
-        };
-        let Some(value) = row.labels.get(&limit.by_label_name) else { return next(row) };
-        let mut buckets = self.buckets.lock();
-        let max = limit.max_distinct_labels.max(MIN_VALUES);
-        if buckets.len() >= max && !buckets.contains_key(&*value) {
-            buckets.retain(|_, bucket| !bucket.is_full(Instant::now()));
-            // If most values are active, every new one would otherwise scan the map and then grow it.
-            if buckets.len() > max / 4 * 3 {
-                buckets.clear();
-                self.reset.add(1);
-            }
-            by_label.reset();
-        }
-        let is_allowed = match buckets.get_mut(&*value) {
-            Some(bucket) => bucket.try_take(1, Instant::now()),
-            None => {
-                buckets.entry(value.to_string()).or_insert_with(|| limit.bucket()).try_take(1, Instant::now())
-            }
-        };
-        drop(buckets);
-        if is_allowed {
-            return next(row);
-        }
-        self.dropped.inc();
-        by_label.with_label_values(&[&limit.by_label_name, &*value]).inc();
+        if self.admits(&row) { next(row) } else { self.dropped.inc() }
     }
 }
 
@@ -234,6 +267,20 @@ impl Stage for DelayingLimiter {
 #[cfg(test)]
 mod tests {
     use crate::testing::{config_error, run};
+
+    #[test]
+    fn bytes_are_limited_by_the_rate_of_their_label_value() {
+        let stage =
+            |extra: &str| format!("stage.limit {{\nrate = 0.001\nburst = 10\nunit = \"bytes\"\n{extra}\n}}");
+        let lines = ["1234", "123456789", "1234", "1234"];
+
+        let by_app = "drop = true\nby_label_name = \"app\"";
+        let out = run(&stage(by_app), &lines);
+        assert_eq!(out.lines(), ["1234", "1234"]);
+        assert!(out.metrics().contains("collector_rate_limit_dropped_total{unit=\"bytes\",value=\"a\"} 13"));
+        assert_eq!(run(&stage(&format!("{by_app}\noverrides = {{a = 0.002}}")), &lines).lines().len(), 3);
+        assert!(config_error(&stage("")).contains("requires drop"));
+    }
 
     #[test]
     fn lines_above_the_rate_are_dropped_or_delayed() {

@@ -16,6 +16,7 @@ use super::metrics::Metrics;
 use super::payload::{ORDERED, QueuedTelemetry};
 use super::queue_limit::QueueLimit;
 use super::route::Router;
+use super::tenants;
 use super::{Target, TransportConfig};
 use crate::auth;
 use crate::batch_limit::BatchLimits;
@@ -151,6 +152,12 @@ impl QueueInput {
     /// Groups telemetry by the lines that are queued with it. A group that fails does not delay the others.
     fn group(&self, telemetry: Telemetry) -> Vec<(Box<str>, Telemetry)> {
         let groups = self.group_by_headers(telemetry);
+        if let Some(routing) = &self.target.tenant {
+            return groups
+                .into_iter()
+                .flat_map(|(lines, group)| tenants::group(routing, &lines, group))
+                .collect();
+        }
         let TransportConfig::Kafka(destination) = &self.target.transport else { return groups };
 
         groups.into_iter().flat_map(|(lines, group)| destination.group_by_topic(lines, group)).collect()

@@ -4,6 +4,7 @@
 //! Attributes named by hints become labels. Everything else goes into the log line.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
 use component::{Bridge, BuildError, Fanout, Receiver, Setup};
 use hashbrown::HashMap;
@@ -14,6 +15,7 @@ use otlp::{Kind, LogRecord, Otlp, Part, Severity, Telemetry, Value, json_object,
 use prometheus::IntCounter;
 use syntax::Block;
 
+use super::resource_labels;
 use crate::logfmt::pair;
 use crate::{Consumer, Exports, names};
 
@@ -35,14 +37,25 @@ const HINTS: [&str; 4] = [ATTRIBUTE_LABELS, RESOURCE_LABELS, TENANT_HINT, FORMAT
 /// in the hints `loki.attribute.labels` and `loki.resource.labels` become labels. Lines are JSON unless the
 /// attribute `loki.format` is `logfmt` or `raw`.
 #[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "Arguments::check")]
 pub struct Arguments {
     /// Receivers to forward the log entries to.
     #[syntax(required)]
     pub forward_to: Vec<LogsReceiver>,
+    /// Labels that only the resource determines, each with the key of its attribute. They override hints, and
+    /// are removed if the resource lacks the attribute. Alloy does not have this argument.
+    pub resource_labels: BTreeMap<String, String>,
+}
+
+impl Arguments {
+    fn check(&self) -> Result<(), String> {
+        resource_labels::check(&self.resource_labels)
+    }
 }
 
 /// The `otelcol.exporter.loki` component.
 pub struct Loki {
+    resource_labels: BTreeMap<String, String>,
     entries: IntCounter,
     processed: IntCounter,
 }
@@ -54,9 +67,10 @@ impl Bridge for Loki {
     type Arguments = Arguments;
     type Exports = Exports;
 
-    fn new(_: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
+    fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let counter = |name: &str, help: &str| setup.metrics().counter(name, help).map_err(BuildError::new);
         Ok(Self {
+            resource_labels: arguments.resource_labels.clone(),
             entries: counter(
                 "otelcol_exporter_loki_entries_total",
                 "Total number of log entries passed through.",
@@ -83,7 +97,7 @@ impl Bridge for Loki {
     fn convert(&self, telemetry: Telemetry, next: &Fanout<Logs>) {
         for part in telemetry.into_parts() {
             self.entries.inc_by(part.items as u64);
-            EntryBatch::for_each_batch(part.content(), &mut |batch| {
+            EntryBatch::for_each_batch(part.content(), &self.resource_labels, &mut |batch| {
                 self.processed.inc_by(batch.lines.len() as u64);
                 part.receipt.scope(|| batch.send(&part.receipt, next));
             });
@@ -134,11 +148,14 @@ struct SharedParts {
 }
 
 impl EntryBatch {
-    fn for_each_batch(part: Part, emit: &mut dyn FnMut(Self)) {
+    fn for_each_batch(part: Part, labels: &BTreeMap<String, String>, emit: &mut dyn FnMut(Self)) {
         let mut batch = Self::default();
         let telemetry = Telemetry::from_part(Kind::Logs, part);
         for group in telemetry.resources() {
-            let resource = Resource::new(group.resource().attributes().to_vec());
+            let resource = Resource::new(
+                group.resource().attributes().to_vec(),
+                resource_labels::of(labels, &group.resource()),
+            );
             for group in group.scopes() {
                 let scope = NamedScope::new(&group.scope());
                 batch.shared.clear();
@@ -218,13 +235,15 @@ struct Resource<'a> {
     attributes: Attributes<'a>,
     /// Labels that depend only on the resource.
     promoted: Promoted,
+    /// The labels of `resource_labels`. An empty value removes one.
+    fixed: Vec<(String, String)>,
     has_tenant: bool,
     /// Overrides the hints of the records.
     format: Option<LineFormat>,
 }
 
 impl<'a> Resource<'a> {
-    fn new(attributes: Attributes<'a>) -> Self {
+    fn new(attributes: Attributes<'a>, fixed: Vec<(String, String)>) -> Self {
         let mut promoted = vec![("exporter".to_owned(), "OTLP".to_owned())];
         let text = |key: &str| find(&attributes, key).map(|value| value.to_text().into_owned());
         if let Some(name) = text("service.name") {
@@ -242,7 +261,7 @@ impl<'a> Resource<'a> {
         let has_tenant = find(&attributes, TENANT_HINT).is_some();
         promote(find(&attributes, TENANT_HINT), &attributes, &mut promoted);
         let format = LineFormat::from_hint(&attributes);
-        Self { attributes, promoted, has_tenant, format }
+        Self { attributes, promoted, fixed, has_tenant, format }
     }
 
     /// Returns whether an attribute is neither a hint nor a label. `added` has the labels that a record adds.
@@ -260,6 +279,9 @@ impl<'a> Resource<'a> {
         let mut labels = LabelsBuilder::default();
         for (name, value) in &promoted {
             labels.set(&names::label(name), value);
+        }
+        for (name, value) in &self.fixed {
+            labels.set(name, value);
         }
         labels.build()
     }
@@ -501,6 +523,16 @@ mod tests {
             .collect()
     }
 
+    #[test]
+    fn hints_cannot_set_resource_labels() {
+        let fixed =
+            [("namespace", "shop"), ("team", "")].map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let hinted = ["namespace", "team"].map(|name| (name.to_owned(), "claimed".to_owned()));
+
+        let labels = Resource::new(Vec::new(), fixed.into()).labels(&hinted);
+        assert_eq!(labels.to_string(), r#"{exporter="OTLP", namespace="shop"}"#);
+    }
+
     /// Converts a record and returns its labels and line.
     fn line(
         resource: &[(&str, &str)],
@@ -521,9 +553,11 @@ mod tests {
             types::ResourceLogs { resource: Some(resource), scope_logs: vec![scope], ..Default::default() };
         let bytes = types::Logs { resource_logs: vec![logs] }.encode_to_vec().into();
         let mut batch = EntryBatch::default();
-        EntryBatch::for_each_batch(Part { bytes, items: 1, ..Part::default() }, &mut |converted| {
-            batch = converted
-        });
+        EntryBatch::for_each_batch(
+            Part { bytes, items: 1, ..Part::default() },
+            &BTreeMap::new(),
+            &mut |converted| batch = converted,
+        );
         (batch.streams[0].to_string(), batch.lines[0].1.clone())
     }
 
@@ -543,7 +577,7 @@ mod tests {
 
         let mut batch = EntryBatch::default();
         let part = Part { bytes, items: records.len(), ..Part::default() };
-        EntryBatch::for_each_batch(part, &mut |converted| batch = converted);
+        EntryBatch::for_each_batch(part, &BTreeMap::new(), &mut |converted| batch = converted);
 
         let entries = batch
             .lines
@@ -588,7 +622,9 @@ mod tests {
         receiver.fill(collected.clone());
         let setup =
             Setup::detached("otelcol.exporter.loki.x", std::path::Path::new("/"), Services::default());
-        let bridge = Loki::new(&Arguments { forward_to: Vec::new() }, &setup).unwrap();
+        let bridge =
+            Loki::new(&Arguments { forward_to: Vec::new(), resource_labels: BTreeMap::new() }, &setup)
+                .unwrap();
         let json = br#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"body":{"stringValue":"a"}}]}]}]}"#;
         let telemetry = Telemetry::validate(Kind::Logs, otlp::from_json(Kind::Logs, json).unwrap().into());
         let acknowledged = Arc::new(AtomicBool::new(false));

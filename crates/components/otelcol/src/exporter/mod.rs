@@ -23,9 +23,11 @@ mod queue;
 mod queue_limit;
 mod redistribute;
 pub(crate) mod resource_groups;
+mod resource_labels;
 mod response;
 mod route;
 pub mod syslog;
+mod tenants;
 
 use std::collections::HashMap;
 use std::marker::PhantomData;
@@ -69,6 +71,7 @@ use redistribute::PeerBacklogRouter;
 use route::{Router, Routing};
 use sink::OrderingRegistration;
 use sink::Unchanged;
+use sink::{TENANT_HEADER, TenantRouting};
 
 /// An exporter that sends OTLP.
 pub trait OtlpExporter: Send + Sync + 'static {
@@ -117,6 +120,7 @@ pub struct Target {
     retry: Retry,
     transport: TransportConfig,
     probe_start: ProbeStart,
+    tenant: Option<TenantRouting>,
 }
 
 /// The transport of a target, with the settings that only it has.
@@ -260,7 +264,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let mut headers = sink::headers(&target.auth.headers).map_err(BuildError::new)?;
         let host = headers.remove(http::header::HOST);
         let content_type = if is_grpc { None } else { headers.remove(http::header::CONTENT_TYPE) };
-        let tenant = headers.get("x-scope-orgid").cloned();
+        let tenant = headers.get(TENANT_HEADER).cloned();
         let cloud = auth::sigv4::for_endpoint(&target.auth.cloud, &target.url);
         let poster_config = PosterConfig {
             url: &target.url,
@@ -273,6 +277,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             round_robin_dns: false,
         };
         let per_request = target.auth.from_origin.iter().map(auth::headers::OriginHeader::name);
+        let per_request = per_request.chain(target.tenant.as_ref().map(|_| TENANT_HEADER));
         let mut kafka_history = None;
         let transport = match &target.transport {
             TransportConfig::Kafka(destination) => {
@@ -384,7 +389,7 @@ impl Target {
     fn may_queue_credentials(&self) -> bool {
         match &self.transport {
             TransportConfig::Direct => {
-                self.auth.from_origin.iter().any(|header| header.name() != "x-scope-orgid")
+                self.auth.from_origin.iter().any(|header| header.name() != TENANT_HEADER)
             }
             TransportConfig::Kafka(_) | TransportConfig::S3(_) => self.forwards_metadata(),
         }

@@ -9,10 +9,12 @@ use http::uri::Authority;
 use net::{HttpUrl, Liveness};
 use otlp::Kind;
 use sink::ProbeStart;
+use sink::TenantRouting;
 use syntax::{Block, ByteSize, Secret};
 
 use super::ordering::Clustering;
 use super::protocol::WireFormat;
+use super::tenants;
 use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
@@ -34,6 +36,9 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
+    /// Sends each resource to the tenant that one of its attributes names. Not available in Alloy.
+    #[syntax(block)]
+    pub tenant: Option<TenantRouting>,
     /// Overrides which nodes of a cluster keep metrics in order together.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
@@ -156,7 +161,8 @@ impl Client {
 
 impl Arguments {
     fn validate(&self) -> Result<(), ClassifiedError> {
-        self.client.validate()
+        self.client.validate()?;
+        Ok(tenants::check(self.tenant.as_ref(), &self.client.http_client()?.1)?)
     }
 }
 
@@ -230,7 +236,11 @@ impl OtlpExporter for Grpc {
         let Arguments { client, timeout, sending_queue, retry_on_failure, .. } = arguments;
         let target_for =
             |kind| target(client, kind, *timeout, sending_queue.clone(), retry_on_failure.clone());
-        Kind::ALL.into_iter().filter_map(target_for).collect()
+        Kind::ALL
+            .into_iter()
+            .filter_map(target_for)
+            .map(|target| target.with_tenant(arguments.tenant.as_ref()))
+            .collect()
     }
 }
 
@@ -260,6 +270,7 @@ pub(super) fn target(
         retry,
         transport: super::TransportConfig::Direct,
         probe_start: ProbeStart::WithEndpoint,
+        tenant: None,
     })
 }
 

@@ -9,10 +9,12 @@ use component::ClassifiedError;
 use net::{HttpUrl, Liveness, OptionalUrl, ProxyConfig};
 use otlp::Kind;
 use sink::ProbeStart;
+use sink::TenantRouting;
 use syntax::{Block, ByteSize, Secret};
 
 use super::ordering::Clustering;
 use super::protocol::WireFormat;
+use super::tenants;
 use super::{OtlpExporter, Retry, SendingQueue, Target};
 use crate::auth::Handler;
 use crate::client::{ClientTls, Compression};
@@ -40,6 +42,9 @@ pub struct Arguments {
     /// Retry settings for failed requests.
     #[syntax(block)]
     pub retry_on_failure: Retry,
+    /// Sends each resource to the tenant that one of its attributes names. Not available in Alloy.
+    #[syntax(block)]
+    pub tenant: Option<TenantRouting>,
     /// Overrides which nodes of a cluster keep metrics in order together.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
@@ -195,7 +200,9 @@ impl Arguments {
             });
         }
         self.client.level()?;
-        self.client.tls.validate_client(self.client.auth.as_ref(), &self.client.headers)
+        let Client { tls, auth, headers, .. } = &self.client;
+        tls.validate_client(auth.as_ref(), headers)?;
+        Ok(tenants::check(self.tenant.as_ref(), &tls.http_client(auth.as_ref(), headers)?.1)?)
     }
 
     /// Returns the signal's own endpoint, if it has one.
@@ -241,7 +248,8 @@ impl OtlpExporter for Http {
     }
 
     fn targets(arguments: &Arguments) -> Vec<Target> {
-        Kind::ALL.into_iter().filter_map(|kind| target(arguments, kind)).collect()
+        let targets = Kind::ALL.into_iter().filter_map(|kind| target(arguments, kind));
+        targets.map(|target| target.with_tenant(arguments.tenant.as_ref())).collect()
     }
 }
 
@@ -283,6 +291,7 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
         retry: arguments.retry_on_failure.clone(),
         transport: super::TransportConfig::Direct,
         probe_start: arguments.probe_start(kind),
+        tenant: None,
     })
 }
 

@@ -1,6 +1,6 @@
 //! Groups telemetry by a key of its resources, in one pass.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use otlp::{RequestWriter, Resource, Telemetry};
 
@@ -12,6 +12,20 @@ pub(crate) fn split_by_resource(telemetry: Telemetry) -> Vec<Telemetry> {
 
     let mut positions = 0_usize..;
     group_by_resource(telemetry, |_| positions.next()).into_values().collect()
+}
+
+/// Divides telemetry by the text of a resource attribute, which is empty where the attribute is missing.
+pub(crate) fn group_by_attribute(telemetry: Telemetry, key: &str) -> BTreeMap<String, Telemetry> {
+    let value_of = |resource: &Resource<'_>| {
+        resource.attributes().get(key).map(|value| value.to_text().into_owned()).unwrap_or_default()
+    };
+
+    // A request usually has one value, and then needs no copy.
+    let values = BTreeSet::from_iter(telemetry.resources().map(|group| value_of(&group.resource())));
+    match values.len() {
+        0 | 1 => BTreeMap::from([(values.into_iter().next().unwrap_or_default(), telemetry)]),
+        _ => group_by_resource(telemetry, value_of),
+    }
 }
 
 /// Divides telemetry by the key of each resource. Every group carries the receipts of its data.
@@ -43,7 +57,7 @@ pub(super) fn group_by_resource<K: Ord>(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::{Arc, OnceLock};
 
     use model::Receipt;
@@ -51,6 +65,21 @@ mod tests {
     use otlp::{Kind, Otlp};
 
     use super::*;
+
+    /// Returns one resource for each value of the attribute `team`, with a number of spans.
+    pub(crate) fn spans_of_teams(teams: &[(&str, usize)]) -> Telemetry {
+        let resources = teams.iter().map(|(team, spans)| {
+            let attribute = serde_json::json!({"key": "team", "value": {"stringValue": team}});
+            serde_json::json!({
+                "resource": {"attributes": Vec::from_iter((!team.is_empty()).then_some(attribute))},
+                "scopeSpans": [{"spans": vec![serde_json::json!({"name": "get"}); *spans]}],
+            })
+        });
+
+        let request = serde_json::json!({"resourceSpans": Vec::from_iter(resources)}).to_string();
+        Telemetry::validate(Kind::Traces, otlp::from_json(Kind::Traces, request.as_bytes()).unwrap().into())
+            .unwrap()
+    }
 
     #[test]
     fn each_resource_is_visited_once_and_the_receipt_waits_for_all_groups() {

@@ -11,6 +11,7 @@ pub mod filter;
 pub mod groupbyattrs;
 pub mod interval;
 pub mod k8sattributes;
+pub mod limit;
 pub mod memory_limiter;
 pub mod metric_start_time;
 mod point_value;

@@ -7,15 +7,13 @@ mod router;
 
 use std::sync::Arc;
 
+pub use delivery::{MAX_TENANT_BYTES, is_valid_tenant};
 use http::HeaderName;
 use model::LabelsBuilder;
 
 pub(crate) use router::Router;
 
 use crate::rules::Relabel;
-
-/// The maximum length of a tenant ID in bytes.
-pub const MAX_TENANT_BYTES: usize = 256;
 
 /// The arguments of the block `tenant`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +55,4 @@ impl TenantConfig {
             is_kept
         })
     }
-}
-
-/// Returns whether `id` consists of 1 to [`MAX_TENANT_BYTES`] printable ASCII characters without spaces. Such
-/// text passes through HTTP unchanged.
-#[must_use]
-pub fn is_valid_tenant(id: &str) -> bool {
-    (1..=MAX_TENANT_BYTES).contains(&id.len()) && id.bytes().all(|byte| byte.is_ascii_graphic())
 }

@@ -248,6 +248,8 @@ pub(super) static CASES: &[Case] = &[
         logs { log_record = [`Len(ParseJSON(body)) == 2`] }"#,
     ),
     Case::new("otelcol.processor.k8sattributes", SPANS, "k8s.pod.ip").with("passthrough = true"),
+    Case::new("otelcol.processor.limit", SPANS, "library")
+        .with("attribute = \"service.name\"\nrate = 1e9\nburst = 1000000000"),
     Case::new("otelcol.processor.memory_limiter", SPANS, "library")
         .with("check_interval = \"1s\"\nlimit = \"1TiB\""),
     Case::new("otelcol.processor.probabilistic_sampler", SPANS, "traceState")

@@ -7,10 +7,11 @@ use super::{Component, Module};
 use crate::{string_attribute, warning};
 
 /// The components that forward a part of their input, or all of it, under the same identity.
-const FILTERS: [&str; 7] = [
+const FILTERS: [&str; 8] = [
     "loki.secretfilter",
     "otelcol.processor.batch",
     "otelcol.processor.filter",
+    "otelcol.processor.limit",
     "otelcol.processor.memory_limiter",
     "otelcol.processor.probabilistic_sampler",
     "otelcol.processor.tail_sampling",

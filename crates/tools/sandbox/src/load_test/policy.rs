@@ -4,7 +4,7 @@
 use component::Registration;
 
 /// The blocks that only process their input.
-const SELF_CONTAINED: [&str; 19] = [
+const SELF_CONTAINED: [&str; 20] = [
     "argument",
     "export",
     "import.string",
@@ -15,6 +15,7 @@ const SELF_CONTAINED: [&str; 19] = [
     "otelcol.processor.deltatocumulative",
     "otelcol.processor.filter",
     "otelcol.processor.groupbyattrs",
+    "otelcol.processor.limit",
     "otelcol.processor.memory_limiter",
     "otelcol.processor.metric_start_time",
     "otelcol.processor.redaction",

@@ -205,5 +205,6 @@ fn target(arguments: &Arguments, kind: Kind) -> Option<Target> {
         },
         transport: super::TransportConfig::S3(Arc::new(uploader)),
         probe_start: ProbeStart::WithEndpoint,
+        tenant: None,
     })
 }

@@ -286,6 +286,7 @@ impl Arguments {
             retry: self.retry_on_failure.clone(),
             transport: super::TransportConfig::Kafka(Box::new(target)),
             probe_start: ProbeStart::WithEndpoint,
+            tenant: None,
         }))
     }
 }

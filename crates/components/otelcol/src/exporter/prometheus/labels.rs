@@ -25,23 +25,32 @@ pub(super) struct SharedLabels {
     all: Labels,
     /// Those that the attributes of a point cannot replace.
     overrides: Labels,
+    /// Further such names, which may have no value.
+    fixed: Vec<String>,
 }
 
 impl SharedLabels {
     /// As in Alloy, point attributes replace the `defaults`, which are `job`, `instance` and the scope
-    /// labels, and are replaced by the `overrides`, which are converted resource attributes.
-    pub fn new(defaults: &[Label<'_>], overrides: &[Label<'_>]) -> Self {
-        Self { all: last_values(defaults.iter().chain(overrides)), overrides: last_values(overrides.iter()) }
+    /// labels, and are replaced by the `overrides`, which are converted resource attributes. The `fixed`
+    /// labels replace all of them, even with an empty value.
+    pub fn new(defaults: &[Label<'_>], overrides: &[Label<'_>], fixed: &[(String, String)]) -> Self {
+        let mut all = last_values(defaults.iter().chain(overrides));
+        for (name, value) in fixed {
+            all.set(name, value);
+        }
+
+        let fixed = fixed.iter().map(|(name, _)| name.clone()).collect();
+        Self { all: all.build(), overrides: last_values(overrides.iter()).build(), fixed }
     }
 }
 
 /// Returns the last non-empty value of each name.
-fn last_values<'l, 'a: 'l>(pairs: impl Iterator<Item = &'l Label<'a>>) -> Labels {
+fn last_values<'l, 'a: 'l>(pairs: impl Iterator<Item = &'l Label<'a>>) -> LabelsBuilder {
     let mut labels = LabelsBuilder::default();
     for (name, value) in pairs.filter(|(_, value)| !value.is_empty()) {
         labels.set(name, value);
     }
-    labels.build()
+    labels
 }
 
 /// The labels of the latest row of one resource, from which those of the next row are derived. Consecutive
@@ -114,7 +123,7 @@ impl<'a> RowLabels<'a> {
 
     /// Lists the names of a point with these attribute `keys`, and sets the shared values.
     fn set_names(&mut self, shared: &Rc<SharedLabels>, keys: &[Cow<'a, str>]) {
-        let SharedLabels { all, overrides } = &**shared;
+        let SharedLabels { all, overrides, fixed } = &**shared;
         let attribute_names = Vec::from_iter(keys.iter().map(|key| names::label(key)));
 
         let mut names = Vec::from_iter(all.iter().map(|(name, _)| name));
@@ -130,7 +139,9 @@ impl<'a> RowLabels<'a> {
             all.get(new_name).unwrap_or_default().clone_into(value);
         }
 
-        let index = |name: &String| self.index(name).filter(|_| overrides.get(name).is_none());
+        let index = |name: &String| {
+            self.index(name).filter(|_| overrides.get(name).is_none() && !fixed.contains(name))
+        };
         self.keys = keys.iter().cloned().zip(attribute_names.iter().map(index)).collect();
 
         let is_name_replaced =

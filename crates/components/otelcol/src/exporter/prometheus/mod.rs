@@ -12,6 +12,7 @@ mod rows;
 mod series;
 mod target_info;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use component::{
@@ -35,6 +36,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 /// Converts OTLP metrics to Prometheus samples and forwards them to `prometheus.*` components. Deltas are
 /// added up, as by `otelcol.processor.deltatocumulative`.
 #[derive(Block, Clone, Debug, PartialEq)]
+#[syntax(validate = "Arguments::check")]
 pub struct Arguments {
     /// Receivers to forward the samples to.
     #[syntax(required)]
@@ -55,6 +57,10 @@ pub struct Arguments {
     pub gc_frequency: Duration,
     /// Add all resource attributes as labels to every series.
     pub resource_to_telemetry_conversion: bool,
+    /// Labels that only the resource determines, each with the key of its attribute. They are set on every
+    /// series, including `target_info`, override the attributes of data points, and are removed if the
+    /// resource lacks the attribute. Alloy does not have this argument.
+    pub resource_labels: BTreeMap<String, String>,
     /// Forward each metric's type, unit and description as metadata.
     pub honor_metadata: bool,
     /// Keep `service_name`, `service_namespace` and `service_instance_id` on `target_info`, in addition to
@@ -71,6 +77,12 @@ pub struct Arguments {
     /// The component always exposes the same metrics about itself.
     #[syntax(block, ignored)]
     pub debug_metrics: DebugMetrics,
+}
+
+impl Arguments {
+    fn check(&self) -> Result<(), String> {
+        super::resource_labels::check(&self.resource_labels)
+    }
 }
 
 /// The `otelcol.exporter.prometheus` component.

@@ -14,6 +14,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::labels::{BUCKET_LABEL, Label, QUANTILE_LABEL, SharedLabels};
 use super::{Arguments, histogram};
+use crate::exporter::resource_labels;
 use crate::identity::{IDENTIFYING, attributes_hash};
 use crate::names;
 
@@ -114,6 +115,8 @@ pub(super) struct Resource<'a> {
     attributes: Vec<(Cow<'a, str>, Value<'a>)>,
     /// The attributes that become labels of every series.
     converted: Vec<Label<'a>>,
+    /// The labels of `resource_labels`. An empty value removes one.
+    fixed: Vec<(String, String)>,
 }
 
 impl<'a> Resource<'a> {
@@ -138,7 +141,15 @@ impl<'a> Resource<'a> {
             };
             converted.extend(attributes.iter().map(label));
         }
-        Self { hash: attributes_hash(resource.attributes()) as u64, job, instance, attributes, converted }
+        let fixed = resource_labels::of(&arguments.resource_labels, resource);
+        Self {
+            hash: attributes_hash(resource.attributes()) as u64,
+            job,
+            instance,
+            attributes,
+            converted,
+            fixed,
+        }
     }
 
     fn identifying_labels(&self) -> Vec<Label<'a>> {
@@ -177,7 +188,11 @@ impl<'a, 'r> Rows<'a, 'r> {
 
     fn info(&mut self, name: &str, help: &str, labels: &[Label<'_>], identity: u64, point_key: PointKey) {
         let metadata = self.metadata(name, MetricType::Gauge, help, "");
-        let family = Family::new(name.to_owned(), Rc::new(SharedLabels::new(&[], labels)), metadata);
+        let family = Family::new(
+            name.to_owned(),
+            Rc::new(SharedLabels::new(&[], labels, &self.resource.fixed)),
+            metadata,
+        );
         let identity = xxh3_64_with_seed(name.as_bytes(), identity);
 
         self.rows.push(Row { time: self.now, value: 1.0, ..Row::new(identity, family, point_key) });
@@ -217,7 +232,7 @@ impl<'a, 'r> Rows<'a, 'r> {
         if self.arguments.include_scope_labels {
             defaults.extend(scope_labels);
         }
-        let labels = Rc::new(SharedLabels::new(&defaults, &self.resource.converted));
+        let labels = Rc::new(SharedLabels::new(&defaults, &self.resource.converted, &self.resource.fixed));
         group.metrics().for_each(|metric| self.metric(&metric, &labels, hash));
     }
 

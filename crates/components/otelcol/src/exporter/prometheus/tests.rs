@@ -247,3 +247,14 @@ fn point_older_than_latest_of_its_series_is_dropped() {
     let expected = [r#"{__name__="g", job="shop"} 1 2"#, r#"{__name__="g", a="b", job="shop"} 3 1"#];
     assert_eq!(samples(NO_INFO_LABELS, &request(metric)), expected);
 }
+
+#[test]
+fn resource_labels_are_on_all_series_and_points_cannot_set_them() {
+    let claim = |key: &str| format!(r#"{{"key":"{key}","value":{{"stringValue":"claimed"}}}}"#);
+    let point = format!(r#"{{"asDouble":1,"attributes":[{},{}]}}"#, claim("node"), claim("team"));
+    let metric = format!(r#"{{"name":"load","gauge":{{"dataPoints":[{point}]}}}}"#);
+
+    let lines = samples("resource_labels = {node = \"host.name\", team = \"absent\"}", &request(&metric));
+    assert_eq!(lines.len(), 2, "{lines:?}");
+    assert!(lines.iter().all(|line| line.contains("node=\"a\"") && !line.contains("team")), "{lines:?}");
+}

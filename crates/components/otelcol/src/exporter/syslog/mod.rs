@@ -178,6 +178,7 @@ impl Arguments {
             retry: self.retry_on_failure.clone(),
             transport: super::TransportConfig::Direct,
             probe_start: ProbeStart::WithEndpoint,
+            tenant: None,
         })
     }
 }
