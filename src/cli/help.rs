@@ -6,7 +6,7 @@ use clap::Command;
 const GROUPS: [(&str, &[&str]); 5] = [
     ("Run commands:", &["run", "join", "service", "demo"]),
     ("Troubleshooting commands:", &["status", "explain", "tap", "cluster", "log-level"]),
-    ("Configuration commands:", &["validate", "fmt", "test", "convert", "compare", "rbac", "lsp"]),
+    ("Configuration commands:", &["validate", "fmt", "test", "plan", "convert", "compare", "rbac", "lsp"]),
     ("Operation commands:", &["ready", "reload", "queue"]),
     ("Capacity commands:", &["cardinality", "usage", "loadtest"]),
 ];

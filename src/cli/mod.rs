@@ -112,6 +112,8 @@ enum Command {
     Lsp(lsp::Lsp),
     /// Test a configuration with sample data and expected results
     Test(test::Test),
+    /// Show what a configuration would change in a running cluster: targets, series and destinations
+    Plan(cluster::Plan),
     /// Report how the telemetry of another agent and the collector differs on a configuration
     Compare(compare::Compare),
     /// Convert a Prometheus, Promtail, OpenTelemetry Collector or Grafana Agent configuration
@@ -246,7 +248,8 @@ fn execute(Cli { command, warnings }: Cli) -> ExitCode {
         Command::Validate(validate) => validate.execute(),
         Command::Lsp(lsp) => lsp.execute(),
         Command::Test(test) => test.execute(),
-        Command::Compare(compare) => compare.execute(),
+        Command::Plan(plan) => plan.execute(),
+Command::Compare(compare) => compare.execute(),
         Command::Convert(convert) => convert.execute(),
         Command::Rbac(rbac) => rbac.execute(),
         Command::Queue(queue) => queue.execute(),

@@ -80,14 +80,16 @@ impl Validate {
     }
 }
 
+/// Validates a configuration that has been read.
+pub(super) fn validate_source(source: &runtime::Source, stability: Stability) -> Findings {
+let Findings { diagnostics, sources } = runtime::validate(source, registry::families(), stability, super::VERSION);
+Findings { diagnostics: source.relocate(config_lint::review(diagnostics, &sources)), sources }
+}
+
 /// Validates a configuration.
 fn validate_config(config: &Path, conversion: &ConversionFlags, stability: Stability) -> Findings {
     match conversion.read_source(config) {
-        Ok(source) => {
-            let Findings { diagnostics, sources } =
-                runtime::validate(&source, registry::families(), stability, super::VERSION);
-            Findings { diagnostics: source.relocate(config_lint::review(diagnostics, &sources)), sources }
-        }
+        Ok(source) => validate_source(&source, stability),
         // The error already names the file.
         Err(error) => {
             let unreadable = Diagnostic::error(&"".into(), syntax::Span::default(), error.to_string());

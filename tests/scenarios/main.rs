@@ -56,6 +56,7 @@ mod opentelemetry;
 mod out_of_order;
 mod overload;
 mod peer_discovery;
+mod plan;
 mod pod_logs;
 mod profiling;
 mod promql;

@@ -93,6 +93,18 @@ impl fmt::Display for NotFound {
 
 impl std::error::Error for NotFound {}
 
+/// The error for a response that denies access.
+#[derive(Debug)]
+pub(super) struct Denied(String);
+
+impl fmt::Display for Denied {
+fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+f.write_str(&self.0)
+}
+}
+
+impl std::error::Error for Denied {}
+
 impl ClientArgs {
     /// Returns the client for a command that has its own flags.
     pub(in crate::cli) fn for_server(server: &str) -> Self {
@@ -305,17 +317,18 @@ pub(super) fn escape_json(json: String) -> String {
 
 /// Explains a response that denies access. The text of a collector states how to get it.
 pub(in crate::cli) fn denial(status: http::StatusCode, text: &str) -> Option<anyhow::Error> {
-    match status {
-        http::StatusCode::UNAUTHORIZED => Some(anyhow!(
+    let message = match status {
+        http::StatusCode::UNAUTHORIZED => {
             "--server requires valid credentials: use --server http://USER:PASSWORD@HOST:PORT, or \
              --cluster.key-file"
-        )),
-        http::StatusCode::FORBIDDEN => {
-            let reason = printable(text.lines().next().unwrap_or_default());
-            Some(anyhow!("--server responded with {status}: {reason}"))
+                .to_owned()
         }
-        _ => None,
-    }
+        http::StatusCode::FORBIDDEN => {
+            format!("--server responded with {status}: {}", printable(text.lines().next().unwrap_or_default()))
+        }
+        _ => return None,
+    };
+    Some(Denied(message).into())
 }
 
 fn not_a_collector(path: &str) -> anyhow::Error {

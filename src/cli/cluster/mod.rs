@@ -9,6 +9,7 @@ mod explain;
 mod explanation;
 mod history;
 mod nodes;
+mod plan;
 mod printout;
 mod reason;
 mod rotation;
@@ -28,6 +29,7 @@ use clap::{Args, Subcommand};
 
 pub use cardinality::Cardinality;
 pub use diagnosis::Explain;
+pub use plan::Plan;
 pub use status::Status;
 pub use tap::Tap;
 

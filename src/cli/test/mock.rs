@@ -47,13 +47,16 @@ pub fn is_real(name: &str) -> bool {
 /// Returns all components, with the external ones mocked. Built once per process.
 pub fn families() -> runtime::Families {
     static FAMILIES: std::sync::OnceLock<Vec<&'static [Registration]>> = std::sync::OnceLock::new();
-    let mock_if_external = |registration: &Registration| {
-        if is_real(registration.name) { *registration } else { registration.test_double() }
-    };
-    FAMILIES.get_or_init(|| {
-        let families = registry::families().iter();
-        families.map(|family| &*Vec::leak(family.iter().map(mock_if_external).collect())).collect()
-    })
+    FAMILIES.get_or_init(|| families_with_mocks(is_real))
+}
+
+/// Returns all components, with those mocked that are not `is_real`. The registrations are never freed.
+pub fn families_with_mocks(is_real: fn(&str) -> bool) -> Vec<&'static [Registration]> {
+let mock_if_external = |registration: &Registration| {
+if is_real(registration.name) { *registration } else { registration.test_double() }
+};
+
+registry::families().iter().map(|family| &*Vec::leak(family.iter().map(mock_if_external).collect())).collect()
 }
 
 /// The mock receivers and their recorded data.

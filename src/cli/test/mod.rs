@@ -3,7 +3,7 @@
 
 mod case;
 mod line;
-mod mock;
+pub(super) mod mock;
 mod run;
 
 use std::fmt::Write as _;

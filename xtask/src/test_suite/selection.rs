@@ -53,8 +53,8 @@ const AREAS: &[Area] = &[
     Area {
         name: "configuration",
         packages: "compare config_lint convert import-components language_server runtime syntax",
-        scenarios: "access_control authoring callers certificate_parity cli compare examples modules reload \
-                    remote_content secrets stderr",
+        scenarios: "access_control authoring callers certificate_parity cli compare examples modules plan \
+                    reload remote_content secrets stderr",
         root_tests: "compat/configuration/ compat/prometheus/ registry::tests::every_component",
     },
     Area {

@@ -99,8 +99,10 @@ impl Controller {
     /// # Errors
     /// Fails if the controller's metrics cannot be registered, which does not happen in practice.
     pub fn start(options: Options) -> Result<Self, prometheus::Error> {
-        let stdlib =
-            syntax::stdlib::root(&StdlibOptions { stability: options.stability, version: options.version });
+        let mut stdlib = syntax::stdlib::root(&StdlibOptions { stability: options.stability, version: options.version });
+if let Some(preview) = options.services.get::<crate::Preview>() {
+preview.apply(&mut stdlib);
+}
         let metrics = Arc::new(Metrics::new(options.cluster_name)?);
         let graph = Arc::new(Graph::default());
         let shared = Arc::new(Shared {
@@ -247,6 +249,13 @@ impl Controller {
     #[must_use]
     pub fn component_ids(&self) -> Vec<Arc<str>> {
         self.graph().components().map(|node| node.id.clone()).collect()
+    }
+
+    /// Returns the components, configuration blocks and loops of the files with their values, in evaluation
+    /// order.
+    #[must_use]
+    pub fn evaluated_blocks(&self) -> Vec<crate::EvaluatedBlock> {
+        crate::info::evaluated::blocks(&self.graph())
     }
 
     /// Returns the arguments, blocks and components of the running configuration that have no effect.

@@ -62,6 +62,12 @@ impl Inventory {
         }
     }
 
+    /// Returns the number of exposed series.
+    #[must_use]
+    pub fn exposed_len(&self) -> usize {
+        self.exposed.as_ref().map_or(0, |layout| layout.len())
+    }
+
     /// Returns the layouts of the exposed and the generated series.
     pub fn layouts(&self) -> impl Iterator<Item = &Arc<Layout>> {
         self.exposed.iter().chain(&self.report)

@@ -77,6 +77,16 @@ pub(super) fn merge(
     }
 }
 
+/// Returns the labels that a scrape of `target` gives to an exposed series, before any rules.
+#[must_use]
+pub fn with_target_labels(exposed: &LabelsBuilder, target: &Labels, honor_labels: bool) -> LabelsBuilder {
+    let (mut buffer, mut merged) = (LabelBuffer::default(), LabelBuffer::default());
+    exposed.iter().for_each(|(name, value)| buffer.push(name, value));
+
+    merge(&buffer, TypeAndUnit::default(), target, honor_labels, &mut merged);
+    merged.iter().collect()
+}
+
 /// Returns whether the schema replaces an exposed label with this name.
 fn is_overridden(name: &str, schema: &TypeAndUnit<'_>) -> bool {
     (name == TYPE && !schema.kind.is_empty()) || (name == UNIT && !schema.unit.is_empty())

@@ -44,6 +44,7 @@ pub use error::SeriesError;
 pub use exemplars::SentExemplar;
 pub use exposition::HistogramForms;
 pub use inventory::Inventory;
+pub use labels::with_target_labels;
 pub use limit::{LimitState, MetricSizes, Priority, group_hash};
 pub(crate) use report::FAILURE_REASON_METRIC;
 pub use report::{ReportOptions, ReportSeries, ReportValues, is_report_series};

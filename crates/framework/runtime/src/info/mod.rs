@@ -1,5 +1,6 @@
 //! Component information for the HTTP API, in Alloy's JSON format. The application defines the routes.
 
+pub(crate) mod evaluated;
 mod redaction;
 
 use std::collections::HashSet;
@@ -11,6 +12,7 @@ use jiff::Timestamp;
 use serde_json::{Value as Json, json};
 use syntax::{Diagnostic, Diagnostics, Statement, Value};
 
+pub use self::evaluated::EvaluatedBlock;
 pub(crate) use self::redaction::source_secrets;
 use self::redaction::{Section, redact_body};
 use crate::definition::Definition;

@@ -3,6 +3,7 @@
 
 mod builder;
 pub(super) mod endpoint;
+pub(crate) mod outlined;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
