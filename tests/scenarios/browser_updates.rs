@@ -105,6 +105,8 @@ impl Installation {
         let server = Server::start(move |request| {
             let index = ["/b", "/c", "/write"].iter().position(|path| *path == request.uri().path());
             let status = index.map_or(200, |index| shared[index].load(Ordering::Relaxed));
+            // A backend that also rejects an empty request indicates a wrong setting, and gets its data again.
+            let status = if status == 400 && request.body().len() <= 1 { 200 } else { status };
             let mut response = build_response(status, "orders_total 1\n");
             response.headers_mut().insert("content-type", "text/plain; version=0.0.4".parse().unwrap());
             response
@@ -226,7 +228,7 @@ async fn open_pages_equal_a_fresh_load() {
         get(&site.url).await.1.contains("No rejected items")
     })
     .await;
-    site.wait_for("/", "; no problems").await;
+    browser.wait_until("the cards are gone", "document.querySelector('#problems') === null").await;
     assert_all_current(&mut browser, &windows, "the recovery").await;
 
     site.reload(&(CONFIG.replace("// rules", DROP_THIRD) + OWN_SCRAPE)).await;
@@ -267,7 +269,7 @@ async fn updates_keep_the_focus_and_drafts() {
     assert_eq!(browser.evaluate(state).await, json!(["not submitted", "churn", 100]));
 
     site.open(&mut browser, "/relabel/discovery.relabel.shop").await;
-    browser.type_into("rules", &DROP_THIRD.replace("third", "first|twin")).await;
+    browser.type_into("rules", &(DROP_THIRD.replace("third", "first|twin") + "\n")).await;
     let has_draft =
         shows("h1", "keep 1 of 4") + " && document.querySelector('[name=rules]').value.includes('twin')";
     browser.wait_until("the draft is evaluated", &has_draft).await;

@@ -57,7 +57,7 @@ fn subject(finding: &Finding, nodes: usize) -> Line {
 
     subject.push(Inline::Text(match finding.nodes.len() {
         _ if nodes == 1 => String::new(),
-        affected if affected == nodes => format!(" on all {nodes} nodes"),
+        affected if affected == nodes && nodes > 2 => format!(" on all {nodes} nodes"),
         affected if affected > MAX_SUBJECTS => {
             format!(" on {} and {} more", finding.nodes[..MAX_SUBJECTS].join(", "), affected - MAX_SUBJECTS)
         }

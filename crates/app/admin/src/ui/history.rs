@@ -37,7 +37,7 @@ pub(super) async fn section(api: &Api) -> Part {
         Inline::Muted("Complete since ".to_owned()),
         time(timeline.complete_since_ms),
         Inline::Text(" · ".to_owned()),
-        link("/history", "Show all events and their errors"),
+        link("/history", "Show all events and their details"),
     ];
     Part::Section("Last 24 hours", vec![table(timeline), Part::Text(completeness)])
 }
@@ -54,7 +54,7 @@ fn time(ms: u64) -> Inline {
 fn table(timeline: &Timeline) -> Part {
     Part::Table(Table {
         id: "history",
-        columns: ["Start", "End", "Event", "Nodes", "Error"].map(Column::text).into(),
+        columns: ["Start", "End", "Event", "Nodes", "Detail"].map(Column::text).into(),
         rows: timeline.events.iter().map(row).collect(),
         empty: text("No events."),
     })

@@ -14,7 +14,7 @@ use super::page::{
 /// The maximum length of a cell that is not wrapped.
 const MAX_UNWRAPPED_LEN: usize = 30;
 /// The maximum length of code that is not broken.
-const MAX_UNBROKEN_LEN: usize = 40;
+const MAX_UNBROKEN_LEN: usize = 48;
 /// Older timestamps are shown as a date instead of a time.
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
@@ -69,7 +69,7 @@ fn cell_class(cell: &[Inline]) -> &'static str {
         {
             "short"
         }
-        [Inline::StateIcon(_), Inline::Link { .. }] => "wrap url",
+        [Inline::StateIcon(_), Inline::Link { .. } | Inline::Code(_)] => "wrap url",
         _ => "wrap",
     }
 }
@@ -338,7 +338,8 @@ impl HtmlWriter<'_> {
             let _ = match control {
                 Control::Search(example) => write!(
                     out,
-                    "<label>{label}<input type=\"search\" {name} value=\"{value}\" placeholder=\"{example}\"></label>"
+                    "<label>{label}<input type=\"search\" {name} value=\"{value}\" placeholder=\"{}\"></label>",
+                    Escaped(example)
                 ),
                 // HTML discards a line break at the start of the content.
                 Control::TextArea { rows } => write!(

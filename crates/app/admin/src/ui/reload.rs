@@ -5,7 +5,7 @@ use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use component::Requester;
 use runtime::{Findings, LoadError, LoadReport};
-use syntax::Sources;
+use syntax::{Severity, Sources};
 
 use super::page::{Page, Part, State, count, link};
 use super::{PageRequest, frame, respond, truncation};
@@ -26,7 +26,7 @@ pub(crate) fn response(
     // Two slashes would lead to another host.
     let back = link(format!("/{}", previous.unwrap_or_default().trim_start_matches(['/', '\\'])), "Back");
 
-    let mut parts = vec![describe(&api.name, caller, outcome), Part::Text(vec![back])];
+    let mut parts = vec![describe(api, caller, outcome), Part::Text(vec![back])];
     truncation::truncate_parts(&mut parts);
 
     let page = Page { title: "Reload".to_owned(), parts };
@@ -35,20 +35,25 @@ pub(crate) fn response(
     respond(status, "text/html; charset=utf-8", html, headers)
 }
 
-fn describe(node: &str, caller: Caller, outcome: &Result<LoadReport, LoadError>) -> Part {
-    // Excerpts mask secrets only by their names, which suffices for a caller that could read the files.
-    let render = |Findings { diagnostics, sources }: &Findings| match caller.requester() {
-        Requester::Owner => diagnostics.render(sources, false),
-        _ => diagnostics.render(&Sources::new(), false),
+fn describe(api: &Api, caller: Caller, outcome: &Result<LoadReport, LoadError>) -> Part {
+    let mut findings = match outcome {
+        Ok(LoadReport { warnings: findings, .. })
+        | Err(LoadError::Rejected(findings) | LoadError::Degraded(findings)) => findings.clone(),
+        Err(_) => Findings::default(),
     };
+    if outcome.is_ok() {
+        // The report of a load omits the settings that have no effect.
+        let notices = api.controller.notices().into_iter().map(|notice| notice.diagnostic);
+        findings.diagnostics.extend(notices.filter(|notice| notice.severity == Severity::Warning));
+    }
 
     let (state, result) = match outcome {
-        Ok(report) if report.warnings.diagnostics.is_empty() => (
+        Ok(report) if findings.diagnostics.is_empty() => (
             State::Healthy,
             format!("reloaded its configuration, and runs {}", count(report.components, "component")),
         ),
-        Ok(report) => {
-            let warnings = count(report.warnings.diagnostics.len(), "warning");
+        Ok(_) => {
+            let warnings = count(findings.diagnostics.len(), "warning");
             (State::Degraded, format!("reloaded its configuration with {warnings}"))
         }
         Err(error) if error.is_applied() => {
@@ -56,13 +61,16 @@ fn describe(node: &str, caller: Caller, outcome: &Result<LoadReport, LoadError>)
         }
         Err(_) => (State::Unhealthy, "rejected the new configuration, and keeps the previous one".to_owned()),
     };
+    // Excerpts mask secrets only by their names, which suffices for a caller that could read the files.
+    if caller.requester() != Requester::Owner {
+        findings.sources = Sources::new();
+    }
     let output = match outcome {
-        Ok(LoadReport { warnings: findings, .. })
-        | Err(LoadError::Rejected(findings) | LoadError::Degraded(findings)) => render(findings),
-        Err(error) => error.to_string(),
+        Err(error) if findings.diagnostics.is_empty() => error.to_string(),
+        _ => findings.render_plain(),
     };
 
-    Part::Outcome { state, title: format!("{node} {result}"), output }
+    Part::Outcome { state, title: format!("{} {result}", api.name), output }
 }
 
 #[cfg(test)]
@@ -77,9 +85,9 @@ mod tests {
         let outcome = node.api.controller.load(source).await;
 
         for (caller, has_excerpt) in [(Caller::OWNER, true), (Caller::default(), false)] {
-            let Part::Outcome { title, output, .. } = describe("a", caller, &outcome) else { panic!() };
+            let Part::Outcome { title, output, .. } = describe(&node.api, caller, &outcome) else { panic!() };
 
-            assert!(title.starts_with("a rejected") && output.contains("config.alloy:2:1"), "{output}");
+            assert!(title.starts_with("node rejected") && output.contains("config.alloy:2:1"), "{output}");
             assert_eq!(output.contains("2 | no.such") || output.contains("hunter2"), has_excerpt, "{output}");
         }
     }

@@ -201,7 +201,7 @@ pub(super) fn location(target: &TargetRow) -> String {
 }
 
 fn labels_and_error(target: &TargetRow) -> Line {
-    let error = (!target.error.is_empty()).then(|| Inline::Alert(target.error.clone()));
+    let error = (!target.error.is_empty()).then(|| Inline::Alert(listing::cause(&target.url, &target.error)));
     page::join_inlines(error.into_iter().chain([Inline::Muted(target.labels.clone())]), " ")
 }
 
