@@ -43,7 +43,7 @@ pub(super) fn group(
 
 fn without_attribute(telemetry: Telemetry, key: &str) -> Telemetry {
     telemetry.rewrite(Level::Resource, &mut |entry| {
-        entry.attributes_mut().remove(key);
+        entry.resource.attributes_mut().remove(key);
         true
     })
 }

@@ -55,7 +55,7 @@ async fn two_nodes_create_one_event_for_each_problem() {
     let expected = [
         "broken InvalidConfiguration: podMonitor/ads/broken/0: interval",
         "empty NoTargets",
-        "large LimitExceeded: podMonitor/shop/large/0: target web-1: sample limit",
+        "large LimitExceeded: podMonitor/shop/large/0: target web-1: sample_limit exceeded",
     ];
     assert!(
         events.len() == 3 && events.iter().zip(expected).all(|(event, start)| event.starts_with(start)),
