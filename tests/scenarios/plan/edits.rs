@@ -54,11 +54,24 @@ pub fn edit(text: &str, second_url: &str, random: &mut StdRng) -> Option<String>
     match kind {
         0..=3 => append(pick(&["discovery.relabel"])?, format!("rule {{\n{target_rule}\n}}")),
         4..=5 => append(pick(&["prometheus.relabel"])?, format!("rule {{\n{series_rule}\n}}")),
-        6..=7 => append(pick(&["prometheus.scrape"])?, format!("metric_relabel_config {{\n{series_rule}\n}}")),
+        6..=7 => {
+            append(pick(&["prometheus.scrape"])?, format!("metric_relabel_config {{\n{series_rule}\n}}"))
+        }
         8..=9 => append(pick(&["endpoint"])?, format!("write_relabel_config {{\n{series_rule}\n}}")),
-        10 if !text.contains(second_url) => append(pick(&["prometheus.remote_write"])?, format!("endpoint {{\nurl = {second_url:?}\n{QUEUE}\n}}")),
-        11 => append(pick(&["endpoint"])?, format!("tenant {{\nlabel = \"namespace\"\ndefault = \"other\"\ndrop_label = {}\n}}", number % 2 == 0)),
-        12 if !text.contains("X-Scope") => edits.set(pick(&["endpoint"])?, "headers", "{\"X-Scope-OrgID\" = \"team\"}"),
+        10 if !text.contains(second_url) => append(
+            pick(&["prometheus.remote_write"])?,
+            format!("endpoint {{\nurl = {second_url:?}\n{QUEUE}\n}}"),
+        ),
+        11 => append(
+            pick(&["endpoint"])?,
+            format!(
+                "tenant {{\nlabel = \"namespace\"\ndefault = \"other\"\ndrop_label = {}\n}}",
+                number % 2 == 0
+            ),
+        ),
+        12 if !text.contains("X-Scope") => {
+            edits.set(pick(&["endpoint"])?, "headers", "{\"X-Scope-OrgID\" = \"team\"}")
+        }
         13..=14 => edits.replace(pick(&rules)?.span().range(), ""),
         15..=16 => {
             // A letter is added to the expression or to the last source label.
@@ -72,24 +85,45 @@ pub fn edit(text: &str, second_url: &str, random: &mut StdRng) -> Option<String>
             edits.replace(first.clone(), &text[second.clone()]);
             edits.replace(second, &text[first]);
         }
-        18 => edits.set(pick(&["prometheus.remote_write"])?, "external_labels", ["{cluster = \"b\"}", "{namespace = \"all\", zone = \"z\"}"][number % 2]),
+        18 => edits.set(
+            pick(&["prometheus.remote_write"])?,
+            "external_labels",
+            ["{cluster = \"b\"}", "{namespace = \"all\", zone = \"z\"}"][number % 2],
+        ),
         19..=20 => {
-            let settings = [("job_name", "\"renamed\""), ("honor_labels", "true"), ("sample_limit", "4"), ("metrics_path", "\"/m\""), ("extra_metrics", "true")];
+            let settings = [
+                ("job_name", "\"renamed\""),
+                ("honor_labels", "true"),
+                ("sample_limit", "4"),
+                ("metrics_path", "\"/m\""),
+                ("extra_metrics", "true"),
+            ];
             let (name, value) = settings[number % settings.len()];
             edits.set(pick(&["prometheus.scrape"])?, name, value);
         }
         21 => {
-            let block = pick(&["discovery.kubernetes", "discovery.relabel", "prometheus.scrape", "prometheus.remote_write"])?;
+            let block = pick(&[
+                "discovery.kubernetes",
+                "discovery.relabel",
+                "prometheus.scrape",
+                "prometheus.remote_write",
+            ])?;
             let (name, label) = (block.full_name(), block.label()?);
             let text = text.replace(&format!("{name} \"{label}\""), &format!("{name} \"{label}2\""));
             return Some(text.replace(&format!("{name}.{label}."), &format!("{name}.{label}2.")));
         }
         22 => {
             let scrape = pick(&["prometheus.scrape"])?;
-            let copy = text[scrape.span().range()].replacen(&format!("\"{}\"", scrape.label()?), &format!("\"copy{number}\""), 1);
+            let copy = text[scrape.span().range()].replacen(
+                &format!("\"{}\"", scrape.label()?),
+                &format!("\"copy{number}\""),
+                1,
+            );
             edits.insert_before(scrape, &copy.replace("job_name", "// job_name"));
         }
-        23 if !text.contains("namespaces") => append(pick(&["discovery.kubernetes"])?, "namespaces {\nnames = [\"shop\"]\n}".to_owned()),
+        23 if !text.contains("namespaces") => {
+            append(pick(&["discovery.kubernetes"])?, "namespaces {\nnames = [\"shop\"]\n}".to_owned())
+        }
         _ => return None,
     }
     Some(edits.apply(text)).filter(|edited| edited != text)

@@ -71,7 +71,8 @@ impl Installation {
 
         for number in 0..nodes {
             let peer = self.nodes.first().map(|(_, address)| address.as_str());
-            let (process, address) = start_node_in_dir(self.dir.path(), &format!("n{number}"), peer, flags, &environment);
+            let (process, address) =
+                start_node_in_dir(self.dir.path(), &format!("n{number}"), peer, flags, &environment);
             process.wait_until_ready(&format!("http://{address}/-/ready"), TIMEOUT).await.unwrap();
             self.nodes.push((process, address));
         }
@@ -91,7 +92,10 @@ impl Installation {
     pub async fn plan(&self, config: &str) -> (i32, Value) {
         let output = self.run_plan(config, &["--output=json", "--examples=10000"]).await;
         let errors = String::from_utf8_lossy(&output.stderr);
-        (output.status.code().unwrap(), serde_json::from_slice(&output.stdout).unwrap_or_else(|_| json!(errors)))
+        (
+            output.status.code().unwrap(),
+            serde_json::from_slice(&output.stdout).unwrap_or_else(|_| json!(errors)),
+        )
     }
 
     pub async fn reload(&self, config: &str) {
@@ -115,7 +119,8 @@ impl Installation {
             let end = now_ms();
             self.wait_for_scrapes(end).await;
 
-            let current = (self.targets().await.iter().map(describe_target).collect(), self.series_since(start));
+            let current =
+                (self.targets().await.iter().map(describe_target).collect(), self.series_since(start));
             if previous.replace(current.clone()).as_ref() == Some(&current) {
                 self.ports.iter().for_each(|port| drop(port.take()));
                 return current;
@@ -130,11 +135,15 @@ impl Installation {
             let time = target["lastScrape"].as_str().and_then(|time| time.parse::<jiff::Timestamp>().ok());
             time.is_some_and(|time| time.as_millisecond() > since_ms)
         };
-        wait_until("each target is scraped", TIMEOUT, || async { self.targets().await.iter().all(is_scraped) }).await;
+        wait_until("each target is scraped", TIMEOUT, || async {
+            self.targets().await.iter().all(is_scraped)
+        })
+        .await;
     }
 
     async fn targets(&self) -> Vec<Value> {
-        let (_, text) = get(&format!("http://{}/api/v1/targets?scope=cluster&state=active", self.nodes[0].1)).await;
+        let (_, text) =
+            get(&format!("http://{}/api/v1/targets?scope=cluster&state=active", self.nodes[0].1)).await;
         serde_json::from_str::<Value>(&text).unwrap()["data"]["activeTargets"].as_array().unwrap().clone()
     }
 
@@ -143,10 +152,17 @@ impl Installation {
         for (receiver, recorder) in &self.backends {
             for recorded in recorder.series() {
                 let mut samples = recorded.series.samples.iter();
-                if samples.any(|sample| sample.timestamp > start_ms && !model::stale::is_stale(sample.value)) {
+                if samples.any(|sample| sample.timestamp > start_ms && !model::stale::is_stale(sample.value))
+                {
                     let labels = recorded.series.labels.iter().filter(|label| label.name != "__name__");
-                    let labels: Value = labels.map(|label| (label.name.clone(), label.value.clone())).collect();
-                    items.insert(format!("{} {} {} {labels}", receiver.address(), recorded.tenant, recorded.label("__name__")));
+                    let labels: Value =
+                        labels.map(|label| (label.name.clone(), label.value.clone())).collect();
+                    items.insert(format!(
+                        "{} {} {} {labels}",
+                        receiver.address(),
+                        recorded.tenant,
+                        recorded.label("__name__")
+                    ));
                 }
             }
         }
@@ -155,7 +171,12 @@ impl Installation {
 }
 
 fn describe_target(target: &Value) -> String {
-    format!("{} {} {}", target["scrapePool"].as_str().unwrap(), target["scrapeUrl"].as_str().unwrap(), target["labels"])
+    format!(
+        "{} {} {}",
+        target["scrapePool"].as_str().unwrap(),
+        target["scrapeUrl"].as_str().unwrap(),
+        target["labels"]
+    )
 }
 
 fn now_ms() -> i64 {
@@ -169,7 +190,8 @@ fn pod(number: usize, ports: [u16; 2]) -> Value {
         "prometheus.io/scrape": "true", "prometheus.io/port": port,
         "k8s.grafana.com/scrape": "true", "k8s.grafana.com/metrics.portNumber": port,
     });
-    let ports = json!([{"name": "metrics", "containerPort": ports[0]}, {"name": "http", "containerPort": ports[1]}]);
+    let ports =
+        json!([{"name": "metrics", "containerPort": ports[0]}, {"name": "http", "containerPort": ports[1]}]);
 
     json!({
         "apiVersion": "v1", "kind": "Pod",

@@ -40,9 +40,11 @@ async fn misspelled_annotation_is_reported_with_its_line_and_changes_nothing() {
     let (installation, config) = start(CHART).await;
     let before = installation.observe().await;
     // The second edit comes first, and has no effect on which targets remain.
-    let first_rule = "\trule {\n\t\tsource_labels = [\"__meta_kubernetes_pod_annotation_prometheus_io_scrape\"]";
+    let first_rule =
+        "\trule {\n\t\tsource_labels = [\"__meta_kubernetes_pod_annotation_prometheus_io_scrape\"]";
     let other_rule = "\trule {\n\t\ttarget_label = \"team\"\n\t\treplacement = \"a\"\n\t}\n";
-    let edited = config.replace(first_rule, &(other_rule.to_owned() + &first_rule.replace("io_scrape", "io_scrap")));
+    let edited =
+        config.replace(first_rule, &(other_rule.to_owned() + &first_rule.replace("io_scrape", "io_scrap")));
 
     let (code, text) = printed(installation.run_plan(&edited, &[]).await);
 
@@ -54,6 +56,23 @@ async fn misspelled_annotation_is_reported_with_its_line_and_changes_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn fail_on_selects_the_results_that_fail() {
+    let (installation, config) = start(CHART).await;
+    let emptied = config.replace("io_scrape", "io_scrap");
+    let relabeled = config.replace("= \"pod\"\n\t}", "= \"name\"\n\t}");
+
+    for (config, flags, expected_code, expected_text) in [
+        (&emptied, &["--fail-on=lost-job"][..], 4, "allowLostJobs"),
+        (&emptied, &["--fail-on=never"], 0, "LOSES ALL TARGETS"),
+        (&relabeled, &["--fail-on=lost-job"], 0, "relabeled"),
+        (&"invalid {".to_owned(), &["--fail-on=lost-job"], 0, "no plan"),
+    ] {
+        let (code, text) = printed(installation.run_plan(config, flags).await);
+        assert!(code == expected_code && text.contains(expected_text), "{flags:?}: {code}: {text}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn secrets_and_variables_are_neither_changes_nor_printed() {
     let credentials = r#"
 		headers = {"X-Scope-OrgID" = sys.env("PLAN_TENANT")}
@@ -61,8 +80,10 @@ async fn secrets_and_variables_are_neither_changes_nor_printed() {
 			username = constants.hostname
 			password = sys.env("PLAN_PASSWORD")
 		}"#;
-    let token = "rule {\ntarget_label = \"__param_token\"\nreplacement = sys.env(\"PLAN_PASSWORD\")\n}\n// An init";
-    let config = CHART.replace("\tendpoint {", &format!("\tendpoint {{{credentials}")).replace("// An init", token);
+    let token =
+        "rule {\ntarget_label = \"__param_token\"\nreplacement = sys.env(\"PLAN_PASSWORD\")\n}\n// An init";
+    let config =
+        CHART.replace("\tendpoint {", &format!("\tendpoint {{{credentials}")).replace("// An init", token);
     let (installation, config) = start(&config).await;
     let with_comments = config.replace(" {\n", " { // edited\n");
 
@@ -74,7 +95,11 @@ async fn secrets_and_variables_are_neither_changes_nor_printed() {
     let rule = "rule {\nsource_labels = [\"__meta_kubernetes_namespace\"]\nregex = \"shop\"\naction = \"drop\"\n}\n// An init";
     let (code, plan) = installation.plan(&with_comments.replace("// An init", rule)).await;
     let job = &plan["jobs"]["prometheus.scrape.pods"];
-    assert_eq!((code, &job["targetsAfter"], &job["series"][0]["end"]["count"]), (3, &json!(2), &json!(30)), "{plan:#}");
+    assert_eq!(
+        (code, &job["targetsAfter"], &job["series"][0]["end"]["count"]),
+        (3, &json!(2), &json!(30)),
+        "{plan:#}"
+    );
     assert_eq!((&plan["unknown"], &plan["destinations"]), (&json!([]), &json!([])));
 
     let (_, state) = get(&format!("http://{}/api/v1/plan/state", installation.nodes[0].1)).await;
@@ -86,11 +111,16 @@ async fn secrets_and_variables_are_neither_changes_nor_printed() {
 async fn new_variable_is_unknown_unless_it_is_passed_and_its_backend_is_not_contacted() {
     let (installation, config) = start(CHART).await;
     let backend = Server::start(|_| build_response(204, "")).await;
-    let edited = config.replace("REMOTE_WRITE_URL\")", "NEW_URL\")").replace("regex         = \"true\"", "regex = sys.env(\"NEW_REGEX\")");
+    let edited = config
+        .replace("REMOTE_WRITE_URL\")", "NEW_URL\")")
+        .replace("regex         = \"true\"", "regex = sys.env(\"NEW_REGEX\")");
 
     let (code, plan) = installation.plan(&edited).await;
     assert_eq!((code, &plan["jobs"], &plan["destinations"]), (3, &json!({}), &json!([])), "{plan:#}");
-    assert!(["NEW_URL", "NEW_REGEX"].iter().all(|name| plan["unknown"].to_string().contains(name)), "{plan:#}");
+    assert!(
+        ["NEW_URL", "NEW_REGEX"].iter().all(|name| plan["unknown"].to_string().contains(name)),
+        "{plan:#}"
+    );
 
     let url = format!("--env=NEW_URL={}", backend.url("/push"));
     let (code, text) = printed(installation.run_plan(&edited, &[&url, "--env=NEW_REGEX=true"]).await);
@@ -113,13 +143,19 @@ async fn removed_log_sources_are_those_whose_lines_no_longer_arrive() {
     let write_lines = async |round: &str, expected: usize| {
         for pod in 0..PODS {
             std::fs::create_dir_all(directory(pod)).unwrap();
-            let mut file = std::fs::File::options().create(true).append(true).open(directory(pod).join("0.log")).unwrap();
+            let mut file = std::fs::File::options()
+                .create(true)
+                .append(true)
+                .open(directory(pod).join("0.log"))
+                .unwrap();
             writeln!(file, "{} stdout F {round}-{pod}", jiff::Timestamp::now()).unwrap();
         }
         let arrived = || {
             let mut bodies = bodies.lock();
             for request in loki.take() {
-                *bodies += &String::from_utf8_lossy(&snap::raw::Decoder::new().decompress_vec(request.body()).unwrap());
+                *bodies += &String::from_utf8_lossy(
+                    &snap::raw::Decoder::new().decompress_vec(request.body()).unwrap(),
+                );
             }
             Vec::from_iter((0..PODS).filter(|pod| bodies.contains(&format!("{round}-{pod}"))))
         };
@@ -140,10 +176,15 @@ async fn removed_log_sources_are_those_whose_lines_no_longer_arrive() {
     tokio::time::sleep(std::time::Duration::from_secs(5)).await;
     let remaining = write_lines("after", PODS / 2).await;
 
-    let removed = plan["jobs"]["pod_logs.feature/local.file_match.containers"]["removed"]["examples"].as_array();
-    let mut removed = Vec::from_iter(removed.into_iter().flatten().map(|example| example["name"].as_str().unwrap().to_owned()));
+    let removed =
+        plan["jobs"]["pod_logs.feature/local.file_match.containers"]["removed"]["examples"].as_array();
+    let mut removed = Vec::from_iter(
+        removed.into_iter().flatten().map(|example| example["name"].as_str().unwrap().to_owned()),
+    );
     removed.sort();
-    let silent = (0..PODS).filter(|pod| !remaining.contains(pod)).map(|pod| format!("{}/*.log", directory(pod).display()));
+    let silent = (0..PODS)
+        .filter(|pod| !remaining.contains(pod))
+        .map(|pod| format!("{}/*.log", directory(pod).display()));
     assert_eq!((code, removed), (3, silent.collect()), "{plan:#}");
     assert_eq!(plan["destinations"][1]["tenant"], json!({"name": "logs"}), "{plan:#}");
 }
@@ -164,9 +205,16 @@ async fn target_with_more_series_than_a_page_is_counted_whole() {
     installation.start(&config, 2, &[]).await;
     wait_until("series arrive", TIMEOUT, || async { !sink.take().is_empty() }).await;
 
-    let (code, text) = printed(installation.run_plan(&config.replace("scrape_interval", "sample_limit = 39999\nscrape_interval"), &[]).await);
+    let (code, text) = printed(
+        installation
+            .run_plan(&config.replace("scrape_interval", "sample_limit = 39999\nscrape_interval"), &[])
+            .await,
+    );
 
-    assert!(code == 3 && text.contains("0 begin, 40000 end. Unknown: 0.") && text.lines().count() < 20, "{text}");
+    assert!(
+        code == 3 && text.contains("0 begin, 40000 end. Unknown: 0.") && text.lines().count() < 20,
+        "{text}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -181,7 +229,8 @@ async fn exit_code_tells_why_there_is_no_plan() {
 
     let older = Server::start(|_| build_response(404, "Not found.")).await;
     let other = Server::start(|_| build_response(200, "<html>\n")).await;
-    let [older, other, closed] = [older.address().port(), other.address().port(), free_port()].map(|port| format!("--server=127.0.0.1:{port}"));
+    let [older, other, closed] = [older.address().port(), other.address().port(), free_port()]
+        .map(|port| format!("--server=127.0.0.1:{port}"));
 
     for (config, flag, expected_code, expected_text) in [
         (config, key_flag.as_str(), 0, "No changes."),
@@ -197,6 +246,10 @@ async fn exit_code_tells_why_there_is_no_plan() {
     }
 
     let mut validate = Command::new(collector());
-    let validation = validate.args(["validate", "new.alloy"]).current_dir(&installation.dir).output().await.unwrap();
-    assert_eq!(printed(installation.run_plan("prometheus.scrap \"a\" { }\n", &[]).await), printed(validation));
+    let validation =
+        validate.args(["validate", "new.alloy"]).current_dir(&installation.dir).output().await.unwrap();
+    assert_eq!(
+        printed(installation.run_plan("prometheus.scrap \"a\" { }\n", &[]).await),
+        printed(validation)
+    );
 }

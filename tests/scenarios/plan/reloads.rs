@@ -53,7 +53,11 @@ fn predictions(plan: &Value) -> [Difference; 2] {
 
         for change in job["series"].as_array().unwrap() {
             let backend = change["destination"].as_str().unwrap().split('/').nth(2).unwrap();
-            let tenant = change["tenant"]["name"].as_str().unwrap_or(if change["tenant"].is_null() { "" } else { "team" });
+            let tenant = change["tenant"]["name"].as_str().unwrap_or(if change["tenant"].is_null() {
+                ""
+            } else {
+                "team"
+            });
             let describe = |example| format!("{backend} {tenant} {}", describe(example));
             series.end.extend(examples(&change["end"]).iter().map(describe));
             series.begin.extend(examples(&change["begin"]).iter().map(describe));
@@ -64,15 +68,21 @@ fn predictions(plan: &Value) -> [Difference; 2] {
 
 /// Splits targets into their jobs and the rest.
 fn split_targets(targets: &Items) -> (Items, Items) {
-    targets.iter().map(|target| target.split_once(' ').unwrap()).map(|(job, rest)| (job.to_owned(), rest.to_owned())).unzip()
+    targets
+        .iter()
+        .map(|target| target.split_once(' ').unwrap())
+        .map(|(job, rest)| (job.to_owned(), rest.to_owned()))
+        .unzip()
 }
 
 /// Returns what is wrong with a plan. What it lists as unknown may be missing from it.
 fn verify(code: i32, plan: &Value, before: &(Items, Items), after: &(Items, Items)) -> Option<String> {
-    let [(jobs_before, targets_before), (jobs_after, targets_after)] = [&before.0, &after.0].map(split_targets);
+    let [(jobs_before, targets_before), (jobs_after, targets_after)] =
+        [&before.0, &after.0].map(split_targets);
     let [targets, series] = predictions(plan);
     let unknown = plan["unknown"].as_array().unwrap();
-    let are_targets_unknown = unknown.iter().any(|unknown| unknown["reason"].as_str().unwrap().starts_with("its targets"));
+    let are_targets_unknown =
+        unknown.iter().any(|unknown| unknown["reason"].as_str().unwrap().starts_with("its targets"));
 
     // Several jobs can have the same target.
     let targets = Difference { end: &targets.end - &targets.begin, begin: &targets.begin - &targets.end };
@@ -80,14 +90,20 @@ fn verify(code: i32, plan: &Value, before: &(Items, Items), after: &(Items, Item
     let observed_series = Difference::between(&before.1, &after.1);
 
     let jobs = plan["jobs"].as_object().unwrap();
-    let emptied: Items = jobs.iter().filter(|(_, job)| job["losesAllTargets"] == true).map(|(id, _)| id.clone()).collect();
-    let misses_emptied_job = !are_targets_unknown && !jobs_before.is_empty() && jobs_after.is_empty() && code != 4;
+    let emptied: Items =
+        jobs.iter().filter(|(_, job)| job["losesAllTargets"] == true).map(|(id, _)| id.clone()).collect();
+    let misses_emptied_job =
+        !are_targets_unknown && !jobs_before.is_empty() && jobs_after.is_empty() && code != 4;
 
     if !targets.is_part_of(&observed_targets) || !are_targets_unknown && targets != observed_targets {
         Some(format!("predicted targets {targets:#?}, observed {observed_targets:#?}"))
     } else if !series.is_part_of(&observed_series) || unknown.is_empty() && series != observed_series {
         Some(format!("predicted series {series:#?}, observed {observed_series:#?}"))
-    } else if misses_emptied_job || !emptied.is_disjoint(&jobs_after) || (code == 4) == emptied.is_empty() || code == 0 && before != after {
+    } else if misses_emptied_job
+        || !emptied.is_disjoint(&jobs_after)
+        || (code == 4) == emptied.is_empty()
+        || code == 0 && before != after
+    {
         Some(format!("exit code {code}"))
     } else {
         None
@@ -109,7 +125,8 @@ async fn check_edits(seed: u64, configuration: impl Fn(&Installation) -> String)
     let (mut done, mut complete, mut effective, mut failures) = (0, 0, 0, Vec::new());
     while done < EDITS {
         let restores = running != original && (done % EDITS_PER_RESTORE == 0 || before.1.is_empty());
-        let mut edited = if restores { Some(original.clone()) } else { edit(&running, &second_url, &mut random) };
+        let mut edited =
+            if restores { Some(original.clone()) } else { edit(&running, &second_url, &mut random) };
         if !restores && random.random_ratio(1, 4) {
             edited = edited.and_then(|text| edit(&text, &second_url, &mut random));
         }
@@ -135,7 +152,10 @@ async fn check_edits(seed: u64, configuration: impl Fn(&Installation) -> String)
         (running, before) = (edited, after);
     }
 
-    println!("seed {seed}: {done} edits, {effective} with an effect, {complete} plans without unknowns, {} wrong", failures.len());
+    println!(
+        "seed {seed}: {done} edits, {effective} with an effect, {complete} plans without unknowns, {} wrong",
+        failures.len()
+    );
     assert!(failures.is_empty(), "wrong predictions for the edits {failures:?}");
     assert!(2 * complete > done, "most plans list something as unknown");
 }
@@ -144,7 +164,8 @@ async fn check_edits(seed: u64, configuration: impl Fn(&Installation) -> String)
 async fn plans_of_the_reference_installation_equal_the_reloads() {
     check_edits(1, |installation| {
         let url = installation.backends[0].0.url();
-        Role::Metrics.configuration(&[Destination::prometheus_and_loki("$URL")])
+        Role::Metrics
+            .configuration(&[Destination::prometheus_and_loki("$URL")])
             .replace("$URL/api/v1/write", &url)
             .split("loki.write")
             .next()

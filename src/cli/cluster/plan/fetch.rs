@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admin::plan::report::Plan;
-use admin::plan::{RunningState, SeriesComparison, SeriesPage, SeriesRequest, SeriesTally, StateReader, TargetSeries};
+use admin::plan::{
+    RunningState, SeriesComparison, SeriesPage, SeriesRequest, SeriesTally, StateReader, TargetSeries,
+};
 use anyhow::{Context as _, Result, anyhow};
 use net::{BodyError, Client, ClientOptions, HttpClientConfig, stream_body};
 use parking_lot::Mutex;
@@ -27,10 +29,11 @@ const PAGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Reads the configuration and the targets of the node at `--server`.
 pub(super) async fn state(server: &ClientArgs) -> Result<RunningState> {
     let client = Client::new(&HttpClientConfig::default(), ClientOptions::default())?;
-    let response = server.open(&client, "/api/v1/plan/state").await.map_err(|error| match error.is::<NotFound>() {
-        true => anyhow!("--server does not support plans: it is older than 2.0.0, or not a collector"),
-        false => error,
-    })?;
+    let response =
+        server.open(&client, "/api/v1/plan/state").await.map_err(|error| match error.is::<NotFound>() {
+            true => anyhow!("--server does not support plans: it is older than 2.0.0, or not a collector"),
+            false => error,
+        })?;
 
     let mut reader = StateReader::default();
     stream_body(response, usize::MAX, |data| reader.push(data).map_err(BodyError::Rejected)).await?;
@@ -38,7 +41,14 @@ pub(super) async fn state(server: &ClientArgs) -> Result<RunningState> {
 }
 
 /// Adds the series that begin or end to the plan. A node that fails is listed as unknown.
-pub(super) fn add_series(runtime: &Runtime, server: &ClientArgs, nodes: &[String], comparison: &SeriesComparison, deadline: Instant, plan: &mut Plan) {
+pub(super) fn add_series(
+    runtime: &Runtime,
+    server: &ClientArgs,
+    nodes: &[String],
+    comparison: &SeriesComparison,
+    deadline: Instant,
+    plan: &mut Plan,
+) {
     let Some(request) = comparison.request() else { return };
     let (sender, targets) = mpsc::channel(MAX_QUEUED_TARGETS);
     let permits = Arc::new(Semaphore::new(MAX_CONCURRENT_NODES));
@@ -67,12 +77,17 @@ pub(super) fn add_series(runtime: &Runtime, server: &ClientArgs, nodes: &[String
 }
 
 /// Sends each target of a node once it has all its series.
-async fn read_node(server: &ClientArgs, mut request: SeriesRequest, targets: &mpsc::Sender<TargetSeries>) -> Result<()> {
+async fn read_node(
+    server: &ClientArgs,
+    mut request: SeriesRequest,
+    targets: &mpsc::Sender<TargetSeries>,
+) -> Result<()> {
     let mut unfinished: Option<TargetSeries> = None;
 
     loop {
         let body = serde_json::to_vec(&request)?.into();
-        let page: SeriesPage = server.send(http::Method::POST, "/api/v1/plan/series", body, PAGE_TIMEOUT).await?;
+        let page: SeriesPage =
+            server.send(http::Method::POST, "/api/v1/plan/series", body, PAGE_TIMEOUT).await?;
 
         for part in page.targets {
             // A target that has moved between two pages is omitted, and thus listed as unknown.

@@ -52,6 +52,9 @@ pub struct Plan {
     /// Output format
     #[arg(long, short, value_enum, default_value_t = Output::Text)]
     output: Output,
+    /// The results that get their exit code; all others exit with 0
+    #[arg(long, value_enum, default_value_t = FailOn::Any)]
+    fail_on: FailOn,
     /// Number of examples for each kind of change
     #[arg(long, default_value_t = 3, value_name = "COUNT")]
     examples: usize,
@@ -62,7 +65,12 @@ pub struct Plan {
     #[arg(long, default_value = "60s", value_parser = go_duration, value_name = "DURATION")]
     timeout: Duration,
     /// Minimum stability level that the configuration may use
-    #[arg(long = "stability.level", env = "COLLECTOR_STABILITY_LEVEL", default_value = "generally-available", value_name = "LEVEL")]
+    #[arg(
+        long = "stability.level",
+        env = "COLLECTOR_STABILITY_LEVEL",
+        default_value = "generally-available",
+        value_name = "LEVEL"
+    )]
     stability: Stability,
     #[command(flatten)]
     conversion: ConversionFlags,
@@ -74,6 +82,17 @@ enum Output {
     Text,
     /// Machine-readable JSON
     Json,
+}
+
+/// A Kubernetes Job has no shell to interpret exit codes, and fails with any but 0.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum FailOn {
+    /// Every change and error
+    Any,
+    /// Only a remaining job that loses all its targets
+    LostJob,
+    /// Nothing
+    Never,
 }
 
 #[derive(Serialize)]
@@ -89,6 +108,22 @@ fn variable(text: &str) -> Result<(String, String), &'static str> {
 
 impl Plan {
     pub fn execute(self) -> Result<ExitCode> {
+        match (self.run(), self.fail_on) {
+            (result, FailOn::Any) => return result,
+            (Ok(code), FailOn::LostJob) if code == ExitCode::from(EXIT_JOB_LOSES_ALL_TARGETS) => {
+                print_stderr(
+                    "Error: a job would lose all its targets. If that is intended, pass --fail-on=never, or set \
+                     validation.allowLostJobs in the Helm chart.",
+                );
+                return Ok(code);
+            }
+            (Err(error), _) => print_stderr(format_args!("Error: no plan: {}", with_causes(&error))),
+            (Ok(_), _) => {}
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+
+    fn run(&self) -> Result<ExitCode> {
         let source = self.conversion.read_source(&self.config)?;
         let findings = validate_source(&source, self.stability);
         if findings.diagnostics.has_errors() {
@@ -124,7 +159,8 @@ impl Plan {
             both.await.map_err(|_| anyhow!("timed out after {:?}; raise --timeout", self.timeout))?
         })?;
 
-        let (mut plan, series) = admin::plan::compare(&running, &preview.controller, &preview.overridden, self.examples);
+        let (mut plan, series) =
+            admin::plan::compare(&running, &preview.controller, &preview.overridden, self.examples);
         fetch::add_series(runtime, &client, &running.nodes, &series, deadline, &mut plan);
         Ok(plan)
     }

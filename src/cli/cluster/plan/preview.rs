@@ -18,7 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// No data flows, so only the components that compute exports from their arguments need to run.
 static FAMILIES: LazyLock<Vec<&[Registration]>> = LazyLock::new(|| {
-mock::families_with_mocks(|name| name.starts_with("import.") || ["discovery.relabel", "loki.relabel"].contains(&name))
+    mock::families_with_mocks(|name| {
+        name.starts_with("import.") || ["discovery.relabel", "loki.relabel"].contains(&name)
+    })
 });
 
 /// The evaluated configuration.
@@ -30,7 +32,12 @@ pub(super) struct LoadedPreview {
     _storage: TempDir,
 }
 
-pub(super) async fn load(source: &Source, stability: Stability, running: &RunningState, variables: &[(String, String)]) -> Result<LoadedPreview> {
+pub(super) async fn load(
+    source: &Source,
+    stability: Stability,
+    running: &RunningState,
+    variables: &[(String, String)],
+) -> Result<LoadedPreview> {
     let mut environment = running.environment.clone();
     let mut overridden = BTreeSet::new();
     for (name, value) in variables {
@@ -52,7 +59,13 @@ pub(super) async fn load(source: &Source, stability: Stability, running: &Runnin
     Ok(LoadedPreview { controller, overridden, _storage: storage })
 }
 
-async fn evaluate(source: &Source, stability: Stability, environment: Preview, exports: HashMap<String, Value>, storage: &TempDir) -> Result<Controller> {
+async fn evaluate(
+    source: &Source,
+    stability: Stability,
+    environment: Preview,
+    exports: HashMap<String, Value>,
+    storage: &TempDir,
+) -> Result<Controller> {
     let controller = Controller::start(Options {
         families: FAMILIES.as_slice(),
         stability,
@@ -66,7 +79,9 @@ async fn evaluate(source: &Source, stability: Stability, environment: Preview, e
     })?;
 
     let loaded = controller.load(source.clone()).await;
-    loaded.map_err(|error| anyhow!("the configuration cannot be evaluated with the node's variables:\n{}", error.render_plain()))?;
+    loaded.map_err(|error| {
+        anyhow!("the configuration cannot be evaluated with the node's variables:\n{}", error.render_plain())
+    })?;
 
     // The components of a module that is still missing would seem to be removed.
     loop {

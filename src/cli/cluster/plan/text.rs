@@ -1,6 +1,9 @@
 //! Formats a plan for a terminal or a log.
 
-use admin::plan::report::{Action, Changes, Destination, DestinationChange, Example, JobChange, JobKind, Outcome, Plan, SeriesChange, Tenant};
+use admin::plan::report::{
+    Action, Changes, Destination, DestinationChange, Example, JobChange, JobKind, Outcome, Plan,
+    SeriesChange, Tenant,
+};
 
 use crate::cli::cluster::table::printable;
 
@@ -16,7 +19,11 @@ pub(super) fn render(plan: &Plan, examples: usize) -> String {
             Action::Remove => '-',
             Action::Change => '~',
         };
-        let arguments = if change.arguments.is_empty() { String::new() } else { format!(": {}", change.arguments.join(", ")) };
+        let arguments = if change.arguments.is_empty() {
+            String::new()
+        } else {
+            format!(": {}", change.arguments.join(", "))
+        };
         printer.lines.push(format!("  {sign} {} ({}){arguments}", change.id, change.location));
     });
 
@@ -42,7 +49,9 @@ fn summary(plan: &Plan) -> String {
     }
 
     let targets = |count: fn(&JobChange) -> usize| plan.jobs.values().map(count).sum::<usize>();
-    let series = |count: fn(&SeriesChange) -> usize| plan.jobs.values().flat_map(|job| &job.series).map(count).sum::<usize>();
+    let series = |count: fn(&SeriesChange) -> usize| {
+        plan.jobs.values().flat_map(|job| &job.series).map(count).sum::<usize>()
+    };
     let summary = format!(
         "Plan: targets: {} added, {} removed, {} relabeled. Series: {} begin, {} end. Unknown: {}.",
         targets(|job| job.added.count),
@@ -53,8 +62,13 @@ fn summary(plan: &Plan) -> String {
         plan.unknown.len(),
     );
 
-    let emptied: Vec<&String> = plan.jobs.iter().filter(|(_, job)| job.loses_all_targets).map(|(id, _)| id).collect();
-    if emptied.is_empty() { summary } else { format!("{summary} No target is left for {}.", abbreviate(&emptied)) }
+    let emptied: Vec<&String> =
+        plan.jobs.iter().filter(|(_, job)| job.loses_all_targets).map(|(id, _)| id).collect();
+    if emptied.is_empty() {
+        summary
+    } else {
+        format!("{summary} No target is left for {}.", abbreviate(&emptied))
+    }
 }
 
 struct Printer {
@@ -63,7 +77,12 @@ struct Printer {
 }
 
 impl Printer {
-    fn section<T>(&mut self, title: &str, entries: impl ExactSizeIterator<Item = T>, print: impl Fn(&mut Self, T)) {
+    fn section<T>(
+        &mut self,
+        title: &str,
+        entries: impl ExactSizeIterator<Item = T>,
+        print: impl Fn(&mut Self, T),
+    ) {
         if entries.len() > 0 {
             self.lines.push(title.to_owned());
             self.list("  ", entries, print);
@@ -71,7 +90,12 @@ impl Printer {
         }
     }
 
-    fn list<T>(&mut self, indent: &str, entries: impl ExactSizeIterator<Item = T>, print: impl Fn(&mut Self, T)) {
+    fn list<T>(
+        &mut self,
+        indent: &str,
+        entries: impl ExactSizeIterator<Item = T>,
+        print: impl Fn(&mut Self, T),
+    ) {
         let omitted = entries.len().saturating_sub(self.max_entries);
         entries.take(self.max_entries).for_each(|entry| print(self, entry));
         if omitted > 0 {
@@ -81,7 +105,10 @@ impl Printer {
 
     fn job(&mut self, id: &str, job: &JobChange) {
         let warning = if job.loses_all_targets { ", LOSES ALL TARGETS" } else { "" };
-        self.lines.push(format!("  {id} ({}): {} -> {} targets{warning}", job.location, job.targets_before, job.targets_after));
+        self.lines.push(format!(
+            "  {id} ({}): {} -> {} targets{warning}",
+            job.location, job.targets_before, job.targets_after
+        ));
 
         self.changes('-', "removed", &job.removed);
         self.changes('+', "added", &job.added);
@@ -106,16 +133,23 @@ impl Printer {
         let mut examples = Vec::from_iter(&changes.examples);
         examples.sort_by_key(|example| &example.cause);
         for group in examples.chunk_by(|first, second| first.cause == second.cause) {
-            self.lines.extend(group[0].cause.iter().map(|cause| format!("      {}: {}", cause.location, cause.text)));
+            self.lines.extend(
+                group[0].cause.iter().map(|cause| format!("      {}: {}", cause.location, cause.text)),
+            );
             self.lines.extend(group.iter().map(|example| format!("        {}", describe_example(example))));
         }
     }
 
     fn destination(&mut self, change: &DestinationChange) {
         let destination = describe_destination(&change.destination);
-        for (sign, verb, senders) in [('-', "no longer gets", &change.removed_senders), ('+', "gets", &change.added_senders)] {
+        for (sign, verb, senders) in
+            [('-', "no longer gets", &change.removed_senders), ('+', "gets", &change.added_senders)]
+        {
             if !senders.is_empty() {
-                self.lines.push(format!("  {sign} {destination} {verb} data from {}", abbreviate(&Vec::from_iter(senders))));
+                self.lines.push(format!(
+                    "  {sign} {destination} {verb} data from {}",
+                    abbreviate(&Vec::from_iter(senders))
+                ));
             }
         }
     }
@@ -161,7 +195,10 @@ mod tests {
     fn thousands_of_changes_print_counts_and_the_emptied_job_first() {
         let mut plan = Plan::default();
         for number in 0..5_000 {
-            let removed = Changes { count: 2, examples: vec![Example { name: "a\x1b".to_owned(), ..Example::default() }] };
+            let removed = Changes {
+                count: 2,
+                examples: vec![Example { name: "a\x1b".to_owned(), ..Example::default() }],
+            };
             let job = JobChange { removed, loses_all_targets: number == 4_999, ..JobChange::default() };
             plan.jobs.insert(format!("job_{number}"), job);
         }
@@ -169,6 +206,9 @@ mod tests {
         let text = render(&plan, 3);
 
         assert!(text.starts_with("Jobs:\n  job_4999 ") && text.lines().count() < 70, "{text}");
-        assert!(text.contains("and 4980 more") && text.contains("10000 removed") && !text.contains('\x1b'), "{text}");
+        assert!(
+            text.contains("and 4980 more") && text.contains("10000 removed") && !text.contains('\x1b'),
+            "{text}"
+        );
     }
 }
