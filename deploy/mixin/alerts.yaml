@@ -334,6 +334,16 @@ groups:
           description: '{{ $labels.component_id }} in {{ $labels.job }} has been dropping new series of "{{ $labels.value }}" for 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectorseriesbudgetexceeded
 
+      - alert: CollectorRateLimitExceeded
+        expr: sum by (cluster, namespace, job, component_id, value, unit) (rate(collector_rate_limit_dropped_total[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: A rate limit of logs or OpenTelemetry data is exceeded.
+          description: '{{ $labels.component_id }} in {{ $labels.job }} has been dropping {{ $labels.unit }} of "{{ $labels.value }}" for 15 minutes.'
+          runbook_url: docs/operate/alerts.md#collectorratelimitexceeded
+
   - name: collector_aggregation
     rules:
       - alert: CollectorAggregationDropping
@@ -556,3 +566,53 @@ groups:
           summary: A Kafka source skipped messages.
           description: '{{ $labels.component_id }} on {{ $labels.instance }} skipped {{ $value | humanize }} messages of {{ $labels.topic }} in the last 15 minutes ({{ $labels.reason }}).'
           runbook_url: docs/operate/alerts.md#collectorkafkamessagesskipped
+
+  # In these alerts, `namespace` is the team's, so that Alertmanager can route them to it.
+  - name: collector_teams
+    rules:
+      - alert: CollectorTeamOverBudget
+        expr: |
+          max without (team_namespace) (label_replace(
+            label_replace(
+              max by (cluster, job, team, team_namespace) (collector_team_namespace_info)
+                * on (cluster, job, team) group_left ()
+              label_replace(sum by (cluster, job, value) (rate(collector_prometheus_limit_dropped_samples_total[5m])) > 0, "team", "$1", "value", "(.*)"),
+              "budget", "series", "", "")
+            or label_replace(
+              max by (cluster, job, team, team_namespace) (collector_team_namespace_info)
+                * on (cluster, job, team) group_left ()
+              label_replace(sum by (cluster, job, value) (rate(collector_rate_limit_dropped_total{unit="bytes"}[5m])) > 0, "team", "$1", "value", "(.*)"),
+              "budget", "log bytes", "", "")
+            or label_replace(
+              max by (cluster, job, team, team_namespace) (collector_team_namespace_info)
+                * on (cluster, job, team) group_left ()
+              label_replace(sum by (cluster, job, value) (rate(collector_rate_limit_dropped_total{unit="spans"}[5m])) > 0, "team", "$1", "value", "(.*)"),
+              "budget", "spans", "", ""),
+            "namespace", "$1", "team_namespace", "(.*)"))
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: A team exceeds its budget.
+          description: 'Team {{ $labels.team }} has exceeded its budget of {{ $labels.budget }} for 10 minutes. The excess is dropped.'
+          runbook_url: docs/operate/alerts.md#collectorteamoverbudget
+
+      - alert: CollectorMonitorNotWorking
+        expr: max by (cluster, job, namespace, monitor, reason) (label_replace(collector_operator_monitor_problem, "namespace", "$1", "monitor_namespace", "(.*)")) > 0
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: A monitor is invalid, exceeds a limit or has no targets.
+          description: '{{ $labels.monitor }} in {{ $labels.namespace }} has had the problem {{ $labels.reason }} for 15 minutes.'
+          runbook_url: docs/operate/alerts.md#collectormonitornotworking
+
+      - alert: CollectorNamespaceWithoutTeam
+        expr: max by (cluster, job, namespace) (label_replace(collector_team_namespace_info{team="",team_namespace!~"default|kube-.*"}, "namespace", "$1", "team_namespace", "(.*)"))
+        for: 15m
+        labels:
+          severity: info
+        annotations:
+          summary: A namespace has no team.
+          description: '{{ $labels.namespace }} lacks the label that names its team, so its data goes to the default tenant.'
+          runbook_url: docs/operate/alerts.md#collectornamespacewithoutteam

@@ -1002,3 +1002,106 @@ tests:
               summary: 'A Kafka source skipped messages.'
               description: 'loki.source.kafka.in on a skipped 7 messages of logs in the last 15 minutes (retention).'
               runbook_url: 'docs/operate/alerts.md#collectorkafkamessagesskipped'
+  - name: CollectorRateLimitExceeded
+    interval: 1m
+    input_series:
+      - series: 'collector_rate_limit_dropped_total{job="cluster",instance="a",component_id="c",value="ads",unit="bytes"}'
+        values: '0+9x60'
+      - series: 'collector_rate_limit_dropped_total{job="cluster",instance="a",component_id="c",value="shop",unit="bytes"}'
+        values: '9x60'
+    alert_rule_test:
+      - alertname: CollectorRateLimitExceeded
+        eval_time: 8m
+      - alertname: CollectorRateLimitExceeded
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, component_id: c, value: ads, unit: bytes, severity: warning}
+            exp_annotations:
+              summary: 'A rate limit of logs or OpenTelemetry data is exceeded.'
+              description: 'c in cluster has been dropping bytes of "ads" for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectorratelimitexceeded'
+  - name: CollectorTeamOverBudget
+    interval: 1m
+    input_series:
+      - series: 'collector_team_namespace_info{job="cluster",instance="a",namespace="monitoring",team_namespace="ads-eu",team="ads"}'
+        values: '1x60'
+      - series: 'collector_team_namespace_info{job="cluster",instance="b",namespace="monitoring",team_namespace="ads-eu",team="ads"}'
+        values: '1x60'
+      - series: 'collector_team_namespace_info{job="cluster",instance="a",namespace="monitoring",team_namespace="ads-us",team="ads"}'
+        values: '1x60'
+      - series: 'collector_team_namespace_info{job="cluster",instance="a",namespace="monitoring",team_namespace="shop",team="shop"}'
+        values: '1x60'
+      - series: 'collector_team_namespace_info{job="cluster",instance="a",namespace="monitoring",team_namespace="stock",team="stock"}'
+        values: '1x60'
+      - series: 'collector_prometheus_limit_dropped_samples_total{job="cluster",instance="a",value="ads"}'
+        values: '0+9x60'
+      - series: 'collector_rate_limit_dropped_total{job="cluster",instance="a",component_id="c",value="shop",unit="bytes"}'
+        values: '0+9x60'
+      - series: 'collector_rate_limit_dropped_total{job="cluster",instance="a",component_id="c",value="shop",unit="spans"}'
+        values: '0+9x60'
+      - series: 'collector_rate_limit_dropped_total{job="cluster",instance="a",component_id="c",value="stock",unit="bytes"}'
+        values: '9x60'
+    alert_rule_test:
+      - alertname: CollectorTeamOverBudget
+        eval_time: 8m
+      - alertname: CollectorTeamOverBudget
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, team: ads, namespace: ads-eu, budget: series, severity: warning}
+            exp_annotations:
+              summary: 'A team exceeds its budget.'
+              description: 'Team ads has exceeded its budget of series for 10 minutes. The excess is dropped.'
+              runbook_url: 'docs/operate/alerts.md#collectorteamoverbudget'
+          - exp_labels: {job: cluster, team: ads, namespace: ads-us, budget: series, severity: warning}
+            exp_annotations:
+              summary: 'A team exceeds its budget.'
+              description: 'Team ads has exceeded its budget of series for 10 minutes. The excess is dropped.'
+              runbook_url: 'docs/operate/alerts.md#collectorteamoverbudget'
+          - exp_labels: {job: cluster, team: shop, namespace: shop, budget: log bytes, severity: warning}
+            exp_annotations:
+              summary: 'A team exceeds its budget.'
+              description: 'Team shop has exceeded its budget of log bytes for 10 minutes. The excess is dropped.'
+              runbook_url: 'docs/operate/alerts.md#collectorteamoverbudget'
+          - exp_labels: {job: cluster, team: shop, namespace: shop, budget: spans, severity: warning}
+            exp_annotations:
+              summary: 'A team exceeds its budget.'
+              description: 'Team shop has exceeded its budget of spans for 10 minutes. The excess is dropped.'
+              runbook_url: 'docs/operate/alerts.md#collectorteamoverbudget'
+  - name: CollectorMonitorNotWorking
+    interval: 1m
+    input_series:
+      - series: 'collector_operator_monitor_problem{job="cluster",instance="a",namespace="monitoring",monitor_namespace="ads",monitor="web",reason="NoTargets"}'
+        values: '1x60'
+      - series: 'collector_operator_monitor_problem{job="cluster",instance="b",namespace="monitoring",monitor_namespace="ads",monitor="web",reason="NoTargets"}'
+        values: '1x60'
+    alert_rule_test:
+      - alertname: CollectorMonitorNotWorking
+        eval_time: 8m
+      - alertname: CollectorMonitorNotWorking
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, namespace: ads, monitor: web, reason: NoTargets, severity: info}
+            exp_annotations:
+              summary: 'A monitor is invalid, exceeds a limit or has no targets.'
+              description: 'web in ads has had the problem NoTargets for 15 minutes.'
+              runbook_url: 'docs/operate/alerts.md#collectormonitornotworking'
+  - name: CollectorNamespaceWithoutTeam
+    interval: 1m
+    input_series:
+      - series: 'collector_team_namespace_info{job="cluster",instance="a",namespace="monitoring",team_namespace="shop",team="shop"}'
+        values: '1x60'
+      - series: 'collector_team_namespace_info{job="cluster",instance="a",namespace="monitoring",team_namespace="trial",team=""}'
+        values: '1x60'
+      - series: 'collector_team_namespace_info{job="cluster",instance="a",namespace="monitoring",team_namespace="kube-system",team=""}'
+        values: '1x60'
+    alert_rule_test:
+      - alertname: CollectorNamespaceWithoutTeam
+        eval_time: 8m
+      - alertname: CollectorNamespaceWithoutTeam
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: cluster, namespace: trial, severity: info}
+            exp_annotations:
+              summary: 'A namespace has no team.'
+              description: 'trial lacks the label that names its team, so its data goes to the default tenant.'
+              runbook_url: 'docs/operate/alerts.md#collectornamespacewithoutteam'

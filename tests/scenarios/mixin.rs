@@ -20,6 +20,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::process::Command;
 
+const TEAMS_REASON: &str = "it needs teams on Kubernetes; tests/e2e/acceptance/teams.py runs the queries";
 const LIMIT_REASON: &str = "only nodes with prometheus.limit have series budgets";
 const PROFILES_REASON: &str = "only nodes with pyroscope components have profiles";
 const KAFKA_REASON: &str = "only a Kafka source that reaches a broker has partitions";
@@ -44,6 +45,12 @@ const CONDITIONAL_METRICS: &[(&str, &str)] = &[
     ("collector_prometheus_limit_excess_series", LIMIT_REASON),
     ("collector_prometheus_limit_max_series", LIMIT_REASON),
     ("collector_prometheus_limit_series", LIMIT_REASON),
+    ("collector_rate_limit_admitted_total", TEAMS_REASON),
+    ("collector_rate_limit_dropped_total", TEAMS_REASON),
+    ("collector_rate_limit_rate", TEAMS_REASON),
+    ("collector_remote_write_tenant_samples_total", TEAMS_REASON),
+    ("collector_team_namespace_info", TEAMS_REASON),
+    ("collector_operator_monitor_problem", TEAMS_REASON),
     ("pyroscope_write_dropped_profiles_total", PROFILES_REASON),
     ("collector_source_kafka_lag_messages", KAFKA_REASON),
     ("collector_source_kafka_skipped_messages_total", KAFKA_REASON),
