@@ -159,6 +159,8 @@ alloy:
 controller:
   {scaling}
   # Helm replaces your list with this one, so add your storageClassName here.
+  # `helm upgrade` cannot add or change volume claims. For a running release, follow the steps in
+  # docs/get-started/kubernetes.md#volumes.
   volumeClaimTemplates:
     - metadata:
         name: storage
