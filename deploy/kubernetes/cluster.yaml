@@ -461,6 +461,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: spec.nodeName
+            # A hash of this template. After an upgrade, a hook waits for the pods that have it.
+            - name: COLLECTOR_REVISION
+              value: "7a1b7f0fb613bbca"
             - name: COLLECTOR_SERVER_HTTP_ACCESS
               value: local
             # Commands in the container, such as those of lifecycle hooks, authenticate with the key.

@@ -8,12 +8,81 @@
 #   list      a list that is copied into the manifests
 #   map       a map that is copied into the manifests
 #   any       not checked, because the chart accepts several forms or reads the key only if a feature is enabled
+#   closed    a section in which any other key is an error
+#   strict    a value with a JSON schema as the third item, which a closed section may have too
 
 preset: [scalar, "Set to `cluster` for an autoscaled StatefulSet that distributes scrape targets across its pods."]
 enabled: [any, "Not read by this chart. A parent chart can use it as the condition of its dependency."]
 nameOverride: [scalar, "Replaces the chart's name in object names and in the label app.kubernetes.io/name."]
 namespaceOverride: [scalar, "Namespace of the objects. Defaults to the release's namespace."]
 fullnameOverride: [scalar, "Replaces the name prefix of all objects."]
+
+collect:
+  - closed
+  - "Collects the whole Kubernetes cluster. Implies the preset."
+  - if: {minProperties: 1}
+    then: {required: [cluster, destinations]}
+collect.cluster: [strict, "The `cluster` label of all data.", &name {type: string, pattern: "^[A-Za-z0-9][A-Za-z0-9._:/@-]*$"}]
+collect.scrapeInterval: [strict, "Default scrape interval, at least 10s.", {type: string, pattern: "^([1-9][0-9]+s|[1-9][0-9]*m)$"}]
+collect.tenant: [strict, "Tenant of all data, or with teams of the data without a team.", {type: string, pattern: "^[A-Za-z0-9._-]*$"}]
+collect.sampledPercent: [strict, "Share of the other traces that sampling keeps.", {type: number, minimum: 0, maximum: 100}]
+collect.destinations: [closed, "The backends.", {minProperties: 1}]
+collect.destinations.metrics: [closed, "A receiver of Prometheus remote write.", &destination {required: [url], not: {required: [basicAuthSecret, tokenSecret]}}]
+collect.destinations.metrics.url: [strict, "URL of the server.", &url {type: string, pattern: "^https?://[^ ]+$"}]
+collect.destinations.metrics.basicAuthSecret: [strict, "Name of a Secret with the keys `username` and `password`.", *name]
+collect.destinations.metrics.tokenSecret: [strict, "Name of a Secret with the key `token`.", *name]
+collect.destinations.metrics.caSecret: [strict, "Name of a Secret with the key `ca.crt`.", *name]
+collect.destinations.logs: [closed, "A server with Loki's push API.", *destination]
+collect.destinations.logs.url: [strict, "URL of the server.", *url]
+collect.destinations.logs.basicAuthSecret: [strict, "Name of a Secret with the keys `username` and `password`.", *name]
+collect.destinations.logs.tokenSecret: [strict, "Name of a Secret with the key `token`.", *name]
+collect.destinations.logs.caSecret: [strict, "Name of a Secret with the key `ca.crt`.", *name]
+collect.destinations.traces: [closed, "An OTLP server.", *destination]
+collect.destinations.traces.url: [strict, "URL of the server.", *url]
+collect.destinations.traces.basicAuthSecret: [strict, "Name of a Secret with the keys `username` and `password`.", *name]
+collect.destinations.traces.tokenSecret: [strict, "Name of a Secret with the key `token`.", *name]
+collect.destinations.traces.caSecret: [strict, "Name of a Secret with the key `ca.crt`.", *name]
+collect.destinations.traces.protocol: [strict, "Defaults to http.", {enum: [http, grpc]}]
+collect.features: [closed, "What to collect."]
+collect.features.annotatedPods: [strict, "Scrape pods with the annotations of Prometheus or k8s-monitoring.", &boolean {type: boolean}]
+collect.features.monitors: [strict, "Scrape the targets of ServiceMonitors, PodMonitors, Probes and ScrapeConfigs.", *boolean]
+collect.features.kubelet: [strict, "Scrape the kubelets and cAdvisor.", *boolean]
+collect.features.kubeStateMetrics: [strict, "Scrape an existing kube-state-metrics.", *boolean]
+collect.features.nodeExporter: [strict, "Scrape an existing node_exporter.", *boolean]
+collect.features.podLogs: [strict, "Read the logs of all pods: through the API server, or in a DaemonSet from files.", *boolean]
+collect.features.events: [strict, "Send Kubernetes events as log lines.", *boolean]
+collect.features.otlp: [strict, "Receive the OTLP signals that have a destination.", *boolean]
+collect.features.spanMetrics: [strict, "Derive metrics from spans.", *boolean]
+collect.features.sampling: [strict, "Keep only failed and slow traces, and sampledPercent of the others.", *boolean]
+collect.teams: [closed, "Gives each team a tenant and budgets.", {if: {minProperties: 1}, then: {required: [enabled]}}]
+collect.teams.enabled: [strict, "Separate the teams.", *boolean]
+collect.teams.label: [strict, "Label of namespaces that names their team. By default, each namespace is a team.", *name]
+collect.teams.platformNamespaces: [strict, "Namespaces whose exporters and monitors may report on other namespaces.", {type: array, minItems: 1, items: *name}]
+collect.teams.minScrapeInterval: [strict, "Shortest interval of monitors and annotations, 10s to 60s.", {type: string, pattern: "^([1-5][0-9]|60)s$"}]
+collect.teams.budgets: [closed, "The budgets of each team."]
+collect.teams.budgets.series: [strict, "Series across the cluster.", &positive {type: integer, minimum: 1}]
+collect.teams.budgets.logBytesPerSecond: [strict, "Rate of log bytes on each pod of the collector.", *positive]
+collect.teams.budgets.spansPerSecond: [strict, "Rate of spans on each pod of the collector.", *positive]
+collect.teams.overrides:
+  - strict
+  - "Other budgets, by team. 0 means no limit."
+  - type: object
+    additionalProperties:
+      type: object
+      additionalProperties: false
+      properties: {series: &count {type: integer, minimum: 0}, logBytesPerSecond: *count, spansPerSecond: *count}
+collect.teams.monitorLimits: [closed, "Limits that a monitor cannot raise."]
+collect.teams.monitorLimits.sample: [strict, "Samples of a scrape.", *count]
+collect.teams.monitorLimits.target: [strict, "Targets of a job.", *count]
+collect.teams.monitorLimits.label: [strict, "Labels of a series.", *count]
+collect.teams.monitorLimits.labelNameLength: [strict, "Length of a label name.", *count]
+collect.teams.monitorLimits.labelValueLength: [strict, "Length of a label value.", *count]
+collect.teams.monitorLimits.bodySize: [strict, "Size of a response, such as 10MiB.", {type: string, pattern: "^[0-9]+([KMG]i?)?B$"}]
+
+mixin: [closed, "The collector's dashboards and alerts."]
+mixin.dashboards: [strict, "Create a ConfigMap for the sidecar of Grafana's chart.", *boolean]
+mixin.alerts: [strict, "Create a PrometheusRule.", *boolean]
+mixin.labels: [map, "Additional labels of both objects."]
 
 global: [shared, "Values that are shared with parent charts."]
 global.image: [shared, "Overrides the values in `image`."]
@@ -44,6 +113,7 @@ alloy.clustering.keySecret.name: [scalar, "Name of an existing Secret. If empty,
 alloy.clustering.keySecret.key: [scalar, "Key within the Secret."]
 alloy.stabilityLevel: [scalar, "Lowest stability of allowed components: generally-available, public-preview or experimental."]
 alloy.storagePath: [scalar, "Directory for queues and log positions."]
+alloy.hostStoragePath: [scalar, "Directory of the host that holds storagePath if the pods mount the host's logs. Empty disables it."]
 alloy.enableHttpServerPort: [flag, "Declare the HTTP port on the container, and probe it for readiness."]
 alloy.listenAddr: [scalar, "Address of the HTTP server."]
 alloy.listenPort: [scalar, "Port of the HTTP server."]
@@ -70,9 +140,11 @@ alloy.securityContext: [map, "Security context of the container."]
 alloy.resources: [map, "Resource requests and limits. The memory limit is the collector's memory budget."]
 alloy.lifecycle: [map, "Lifecycle hooks. The image has no shell and no sleep program for exec hooks."]
 
-validation: [section, "A hook that validates the configuration and the flags."]
-validation.enabled: [flag, "Run the hook. By default, only upgrades do."]
-validation.resources: [map, "Resource requests and limits of the hook's pod."]
+validation: [section, "Hooks that check an upgrade."]
+validation.enabled: [flag, "Run the hooks. By default, only upgrades do."]
+validation.allowLostJobs: [flag, "Upgrade even if a remaining job would lose all its targets."]
+validation.waitForReload: [flag, "After an upgrade or a rollback, wait until the pods run the configuration."]
+validation.resources: [map, "Resource requests and limits of the hooks' pods."]
 
 image: [section, "The collector's image."]
 image.registry: [scalar, "Registry of the image."]

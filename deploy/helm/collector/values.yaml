@@ -7,6 +7,46 @@
 # Maps are merged with the preset's.
 preset: ""
 
+# New: collects the whole Kubernetes cluster, with the preset and the files in config/. docs/get-started/kubernetes-platform.md
+# describes these keys. Unlike elsewhere, an unknown key is an error.
+collect: {}
+  # cluster: production             # required; the `cluster` label of all data
+  # scrapeInterval: 60s
+  # tenant: ""                      # of all data; with teams, of data without a team, and then `platform` by default
+  # destinations:                   # each may have basicAuthSecret or tokenSecret, and caSecret
+  #   metrics: {url: https://mimir.example/api/v1/push}
+  #   logs: {url: https://loki.example/loki/api/v1/push}
+  #   traces: {url: https://tempo.example:4318, protocol: http}
+  # features:
+  #   annotatedPods: false
+  #   monitors: false
+  #   kubelet: false
+  #   kubeStateMetrics: false
+  #   nodeExporter: false
+  #   podLogs: false
+  #   events: false
+  #   otlp: false
+  #   spanMetrics: false
+  #   sampling: false
+  # sampledPercent: 10
+  # teams:
+  #   enabled: false
+  #   label: kubernetes.io/metadata.name
+  #   platformNamespaces: [RELEASE_NAMESPACE, kube-system]
+  #   budgets: {series: 100000, logBytesPerSecond: 1000000, spansPerSecond: 2000}
+  #   overrides: {}                 # budgets by team
+  #   minScrapeInterval: 10s
+  #   monitorLimits: {}             # sample, target, label, labelNameLength, labelValueLength, bodySize
+
+# New: the dashboards and alerts of deploy/mixin.
+mixin:
+  # A ConfigMap with the label grafana_dashboard, which the sidecar of Grafana's chart loads.
+  dashboards: false
+  # A PrometheusRule.
+  alerts: false
+  # Additional labels of both.
+  labels: {}
+
 nameOverride: null
 namespaceOverride: null
 fullnameOverride: null
@@ -28,6 +68,7 @@ alloy:
   configMap:
     create: true
     # The configuration, rendered as a template. If empty, nothing is collected, or the preset uses config/cluster.alloy.
+    # With `collect`, it is added to the features.
     content: ""
     # New: labels that the preset's configuration adds to all series. Set `cluster` if several releases write to one store.
     externalLabels: {}
@@ -50,6 +91,9 @@ alloy:
 
   stabilityLevel: generally-available
   storagePath: null # /tmp/alloy, lost with the pod; /var/lib/collector, on the first of controller.volumeClaimTemplates or an emptyDir
+  # New: if the pods mount the host's logs and run as root, storagePath is NAMESPACE/NAME below this directory of the host, so that
+  # read positions survive the pod. A volume of your own at storagePath takes precedence. "" disables it.
+  hostStoragePath: null # /var/lib/collector-pods
 
   enableHttpServerPort: true
   listenAddr: 0.0.0.0
@@ -93,10 +137,14 @@ alloy:
   resources: {} # none; 100m of CPU, 512Mi of memory, 1Gi of ephemeral storage
   lifecycle: {} # none; 5 s preStop sleep if extraPorts is set
 
-# New: a hook that runs `collector validate`, so that a mistake in the configuration or the flags fails before it reaches a pod.
+# New: hooks that run `collector validate` and `collector plan`, so that a mistake fails before it reaches a pod.
 validation:
-  # By default, only upgrades run it. Set it to true with Argo CD, which renders every change as an installation.
+  # By default, only upgrades run them. Set it to true with Argo CD, which renders every change as an installation.
   enabled: null
+  # Upgrade even if a job that remains in the configuration would lose all its targets.
+  allowLostJobs: false
+  # After an upgrade or a rollback, wait until the pods run the configuration, and fail if one rejects it.
+  waitForReload: null # true, unless `enabled` is false
   resources: {} # 50m to 500m of CPU, 64Mi to 256Mi of memory
 
 image:
@@ -114,16 +162,12 @@ rbac:
   # The preset's configuration discovers pods only there. Your own needs `namespaces` in each discovery.
   namespaces: []
   # Defaults to the permissions that the Kubernetes components need, including all Secrets. The preset omits Secrets and ConfigMaps.
+  # With `collect`, the features get the permissions that they need, and these rules are added.
   rules: null
   # New: rules for a Role in the release namespace.
   localRules: null # none; Secrets and ConfigMaps
   # Rules for the ClusterRole only.
-  clusterRules:
-    - apiGroups: [""]
-      resources: [nodes, nodes/metrics, nodes/pods]
-      verbs: [get, list, watch]
-    - nonResourceURLs: [/metrics, /metrics/slis]
-      verbs: [get]
+  clusterRules: null # nodes, their metrics and pods, and /metrics; with `collect`, none
 
 serviceAccount:
   create: true

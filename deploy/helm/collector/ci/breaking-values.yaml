@@ -4,7 +4,7 @@
 # warns: alloy.lifecycle.postStart: the image has no program "sh"
 # warns: alloy.command: the image has no program "/bin/alloy"
 # warns: alloy.listenAddr: the readiness probe cannot reach a loopback address
-# warns: alloy.storagePath: log positions are lost with the pod
+# has: /var/lib/collector-pods/
 # warns: controller.hostPID: "false" is a string, which counts as true
 # warns: controller.volumeClaimTemplates: a daemonset has no volume claims
 # warns: controller.autoscaling.vertical.enabled: the API autoscaling.k8s.io/v1 is not available

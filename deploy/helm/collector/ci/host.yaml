@@ -6,7 +6,9 @@
 # has: hostPID: true
 # has: priorityClassName: "high"
 # has: type: OnDelete
-# warns: alloy.storagePath: log positions are lost with the pod
+# has: path: "/var/lib/collector-pods/monitoring/test-collector"
+# has: mountPath: "/tmp/alloy"
+# lacks: COLLECTOR_STORAGE_LIMIT
 alloy:
   securityContext:
     privileged: true

@@ -5,7 +5,7 @@
 # has: --storage.path=/old
 # has: --server.http.listen-addr=0.0.0.0:8080
 # has: runAsUser: 0
-# warns: alloy.storagePath: log positions are lost with the pod
+# has: /var/lib/collector-pods/
 # lacks: reloader
 # lacks: kind: ConfigMap
 # lacks: enableHttpServerPort

@@ -1,6 +1,6 @@
 # The hook lacks the volume, and would reject this valid configuration.
 # helm: --is-upgrade
-# lacks: helm.sh/hook
+# lacks: pre-upgrade
 alloy:
   configMap:
     content: import.file "modules" { filename = file.path_join(module_path, "modules") }

@@ -1,6 +1,11 @@
 {{- /* The `data` of a ConfigMap with the configuration. */ -}}
 {{- define "collector.configMapData" -}}
-  {{- $content := tpl .Values.alloy.configMap.content . | default (include "collector.defaultConfiguration" .) }}
+  {{- $content := tpl .Values.alloy.configMap.content . }}
+  {{- if .Values.collect }}
+    {{- $content = print (include "collector.collectConfiguration" .) (empty $content | ternary "" "\n// ---- alloy.configMap.content\n") $content }}
+  {{- else if not $content }}
+    {{- $content = include "collector.defaultConfiguration" . }}
+  {{- end }}
   {{- if .Values.alloy.passwordSecret }}
     {{- $api := printf `"%s/api/` (trimSuffix "/" .Values.alloy.uiPathPrefix) }}
     {{- $content = printf "%s\n\n%s" (trimSuffix "\n" $content) (.Files.Get "config/password.alloy" | replace `"/api/` $api) }}
@@ -23,11 +28,16 @@
 {{- end -}}
 
 {{- with .Values.alloy.configMap.externalLabels -}}
-  {{- $pairs := list -}}
-  {{- range $name, $value := . }}{{ $pairs = append $pairs (printf "%q = %s" $name (quote $value | default `""`)) }}{{ end -}}
   {{- $writer := `prometheus.remote_write "default" {` -}}
-  {{- $content = replace $writer (printf "%s\n\texternal_labels = {%s}\n" $writer (join ", " $pairs)) $content -}}
+  {{- $content = replace $writer (printf "%s\n\texternal_labels = %s\n" $writer (include "collector.labelMap" .)) $content -}}
 {{- end -}}
 
 {{- $content -}}
+{{- end -}}
+
+{{- /* A map of labels in the syntax of the configuration. */ -}}
+{{- define "collector.labelMap" -}}
+{{- $pairs := list -}}
+{{- range $name, $value := . }}{{ $pairs = append $pairs (printf "%q = %s" $name (quote $value | default `""`)) }}{{ end -}}
+{{- printf "{%s}" (join ", " $pairs) -}}
 {{- end -}}

@@ -8,6 +8,8 @@ values.yaml and get their default here.
 {{- if not .isPrepared -}}
 {{- include "collector.normalize" . -}}
 {{- include "collector.check" . -}}
+{{- /* Identifies the pods of this template. Older pods may reject a configuration that needs a new variable or volume. */ -}}
+{{- $_ := set . "revision" (include "collector.pod" . | sha256sum | trunc 16) -}}
 {{- $_ := set . "isPrepared" true -}}
 {{- end -}}
 {{- end -}}
@@ -24,6 +26,8 @@ values.yaml and get their default here.
 {{- if and $scaling.enabled (not $scaling.horizontal.enabled) (not $scaling.horizontal.externalHPA) -}}
 {{- $_ := mustMergeOverwrite $scaling.horizontal (omit $scaling "horizontal" "vertical") -}}
 {{- end -}}
+
+{{- if .Values.collect }}{{ include "collector.applyCollect" . }}{{ end -}}
 
 {{- range $path, $default := include "collector.defaults" . | fromYaml -}}
 {{- $parent := $.Values -}}
@@ -146,6 +150,16 @@ controller.podDisruptionBudget.maxUnavailable: 1
 {{- end }}
 # `helm template` prints hooks as ordinary objects, and `kubectl apply` cannot update a Job.
 validation.enabled: {{ .Release.IsUpgrade }}
+# A rollback runs the hooks of the restored revision, so an installation has this one too, unless it is rendered offline.
+{{- $validates := (.Values.validation | default dict).enabled }}
+validation.waitForReload: {{ kindIs "invalid" $validates | ternary (or .Release.IsUpgrade (.Capabilities.APIVersions.Has "apps/v1/StatefulSet")) (not (empty $validates)) }}
+alloy.hostStoragePath: /var/lib/collector-pods
+rbac.clusterRules:
+  - apiGroups: [""]
+    resources: [nodes, nodes/metrics, nodes/pods]
+    verbs: [get, list, watch]
+  - nonResourceURLs: [/metrics, /metrics/slis]
+    verbs: [get]
 # Small enough to be scheduled in a full cluster, and complete for resource quotas.
 validation.resources:
   requests: {cpu: 50m, memory: 64Mi}
@@ -219,6 +233,7 @@ rbac.rules:
 {{- fail (printf "ingress.faroPort: the Service has no port %d; add it to alloy.extraPorts, or set faroPort to alloy.listenPort" $ingressPort) -}}
 {{- end -}}
 {{- include "collector.checkAccess" . -}}
+{{- if .Values.collect }}{{ include "collector.checkCollect" . }}{{ end -}}
 {{- $mayHaveTLS := or (not .Values.alloy.configMap.create) (contains "cert_" (toString .Values.alloy.configMap.content)) -}}
 {{- if and (eq (upper .Values.alloy.listenScheme) "HTTPS") (not $mayHaveTLS) (not (contains "--cluster.enable-tls" (join " " .Values.alloy.extraArgs))) -}}
 {{- fail "alloy.listenScheme: HTTPS requires --cluster.enable-tls in alloy.extraArgs or an http > tls block in the configuration; add one of them with its certificates, or use HTTP" -}}

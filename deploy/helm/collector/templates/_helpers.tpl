@@ -63,6 +63,14 @@ labels:
 {{- .Values.alloy.configMap.key | default "config.alloy" -}}
 {{- end -}}
 
+{{- define "collector.configPath" -}}
+/etc/alloy/{{ include "collector.configMapKey" . }}
+{{- end -}}
+
+{{- define "collector.hasHeadlessService" -}}
+{{- if or .Values.alloy.clustering.enabled (eq .Values.controller.type "statefulset") }}true{{ end -}}
+{{- end -}}
+
 {{- /* The name of the cluster key Secret. Empty if clustering is disabled or extraArgs already configures peer authentication. */ -}}
 {{- define "collector.keySecret" -}}
 {{- $clustering := .Values.alloy.clustering -}}

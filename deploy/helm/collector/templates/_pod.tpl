@@ -54,6 +54,12 @@ spec:
     - name: {{ $storage }}
       emptyDir: {}
     {{- end }}
+    {{- with include "collector.hostStorage" . }}
+    - name: {{ $storage }}
+      hostPath:
+        path: {{ . | quote }}
+        type: DirectoryOrCreate
+    {{- end }}
     {{- if $alloy.mounts.varlog }}
     - name: varlog
       hostPath:
@@ -104,7 +110,7 @@ spec:
   {{- end }}
   args:
     - run
-    - {{ printf "/etc/alloy/%s" (include "collector.configMapKey" .) | quote }}
+    - {{ include "collector.configPath" . | quote }}
     - {{ printf "--storage.path=%s" $alloy.storagePath | quote }}
     - {{ printf "--server.http.listen-addr=%s:%v" $alloy.listenAddr $alloy.listenPort | quote }}
     - {{ printf "--server.http.ui-path-prefix=%s" $alloy.uiPathPrefix | quote }}
@@ -135,6 +141,9 @@ spec:
       valueFrom:
         fieldRef:
           fieldPath: spec.nodeName
+    # A hash of this template. After an upgrade, a hook waits for the pods that have it.
+    - name: COLLECTOR_REVISION
+      value: {{ .revision | default "" | quote }}
     {{- if eq $alloy.access "local" }}
     - name: COLLECTOR_SERVER_HTTP_ACCESS
       value: local
@@ -223,6 +232,9 @@ spec:
     {{- with include "collector.storageVolume" . }}
     - name: {{ . | quote }}
       mountPath: {{ $alloy.storagePath | quote }}
+      {{- if and (include "collector.hostStorage" $) (eq $.Values.controller.type "statefulset") }}
+      subPathExpr: $(HOSTNAME)
+      {{- end }}
     {{- end }}
     {{- if $alloy.mounts.varlog }}
     - name: varlog

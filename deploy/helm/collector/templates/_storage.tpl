@@ -8,9 +8,40 @@
 {{- end -}}
 {{- end -}}
 
+{{- /* Whether the pods read the logs of their host, and the user has given their positions no volume. */ -}}
+{{- define "collector.needsHostStorage" -}}
+{{- $mounts := .Values.alloy.mounts -}}
+{{- $controller := .Values.controller -}}
+{{- $hasClaim := and .Values.preset $controller.volumeClaimTemplates (eq $controller.type "statefulset") -}}
+{{- if and (or $mounts.varlog $mounts.dockercontainers) (not $hasClaim) (not (include "collector.isStorageMounted" .)) }}true{{ end -}}
+{{- end -}}
+
+{{- /* The reason why the pods cannot use a directory of their host, if any. */ -}}
+{{- define "collector.hostStorageObstacle" -}}
+{{- $controller := .Values.controller -}}
+{{- $user := dig "runAsUser" (dig "runAsUser" "" (.Values.global.podSecurityContext | default dict)) (.Values.alloy.securityContext | default dict) -}}
+{{- $surge := dig "rollingUpdate" "maxSurge" 0 ($controller.updateStrategy | default dict) | toString -}}
+{{- if not .Values.alloy.hostStoragePath -}}
+alloy.hostStoragePath is empty
+{{- else if ne (toString $user) "0" -}}
+only root can write to a host directory that Kubernetes creates
+{{- else if or (eq $controller.type "deployment") (not (has $surge (list "0" "0%"))) -}}
+two pods of a node would share a host directory
+{{- end -}}
+{{- end -}}
+
+{{- /* The directory of the host that the chart mounts at storagePath, if any. */ -}}
+{{- define "collector.hostStorage" -}}
+{{- if and (include "collector.needsHostStorage" .) (not (include "collector.hostStorageObstacle" .)) -}}
+{{- printf "%s/%s/%s" (trimSuffix "/" .Values.alloy.hostStoragePath) (include "collector.namespace" .) (include "collector.fullname" .) -}}
+{{- end -}}
+{{- end -}}
+
 {{- /* The name of the volume that the chart mounts at storagePath, if any. */ -}}
 {{- define "collector.storageVolume" -}}
-{{- if not (include "collector.isStorageMounted" .) -}}
+{{- if include "collector.hostStorage" . -}}
+collector-host-storage
+{{- else if not (include "collector.isStorageMounted" .) -}}
 {{- if .Values.preset -}}
 {{- $claims := eq .Values.controller.type "statefulset" | ternary .Values.controller.volumeClaimTemplates list -}}
 {{- dig "metadata" "name" "storage" (first $claims | default dict) -}}
@@ -26,6 +57,7 @@ collector-storage
 {{- $controller := .Values.controller -}}
 {{- $source := dict "emptyDir" dict -}}
 {{- if and .Values.preset $controller.volumeClaimTemplates (eq $controller.type "statefulset") }}{{ $source = dict }}{{ end -}}
+{{- if include "collector.hostStorage" . }}{{ $source = dict }}{{ end -}}
 
 {{- /* The innermost mount contains the path. A mount without a volume refers to a claim. */ -}}
 {{- $path := printf "%s/" (trimSuffix "/" .Values.alloy.storagePath) -}}

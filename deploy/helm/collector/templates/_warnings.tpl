@@ -16,7 +16,7 @@ version or Alloy's chart accepted must still install. `collector.check` has the 
 {{- $configMap := .Values.alloy.configMap -}}
 {{- $content := toString $configMap.content -}}
 
-{{- $isPresetConfiguration := and .Values.preset $configMap.create (not $configMap.content) -}}
+{{- $isPresetConfiguration := and .Values.preset $configMap.create (or .Values.collect (not $configMap.content)) -}}
 {{- if and $configMap.externalLabels (not $isPresetConfiguration) -}}
   {{- print "alloy.configMap.externalLabels: only the preset's configuration uses this key; move the labels to external_labels in your own\n" -}}
 {{- end -}}
@@ -70,10 +70,10 @@ version or Alloy's chart accepted must still install. `collector.check` has the 
   {{- printf "controller.volumeClaimTemplates: a %s has no volume claims, so the key has no effect; set controller.type to statefulset\n" $controller.type -}}
 {{- end -}}
 
-{{- $readsHostLogs := or .Values.alloy.mounts.varlog .Values.alloy.mounts.dockercontainers -}}
-{{- $hasClaim := and .Values.preset $controller.volumeClaimTemplates (eq $controller.type "statefulset") -}}
-{{- if and $readsHostLogs (not $hasClaim) (not (include "collector.isStorageMounted" .)) -}}
-  {{- print "alloy.storagePath: log positions are lost with the pod, so its replacement sends the node's logs again; mount a hostPath volume there with alloy.mounts.extra\n" -}}
+{{- if include "collector.needsHostStorage" . -}}
+  {{- with include "collector.hostStorageObstacle" . -}}
+    {{- printf "alloy.storagePath: log positions are lost with the pod, because %s; a replacement sends the node's logs again unless you mount a volume there with alloy.mounts.extra\n" . -}}
+  {{- end -}}
 {{- end -}}
 
 {{- $signal := $controller.autoscaling.horizontal.signal -}}

@@ -11,9 +11,18 @@ spec:
       {{- include "collector.selector" . | nindent 6 }}
   policyTypes:
     {{- toYaml $policy.policyTypes | nindent 4 }}
-  {{- with $policy.ingress }}
+  {{- if or $policy.ingress (has "Ingress" ($policy.policyTypes | default (list "Ingress"))) }}
   ingress:
+    {{- with $policy.ingress }}
     {{- toYaml . | nindent 4 }}
+    {{- end }}
+    # The chart's hooks.
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: {{ include "collector.hookName" (list . "hooks") }}
+      ports:
+        - port: {{ .Values.alloy.listenPort }}
   {{- end }}
   {{- with $policy.egress }}
   egress:

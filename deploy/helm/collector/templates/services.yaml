@@ -39,7 +39,7 @@ spec:
       {{- end }}
     {{- end }}
 {{- end }}
-{{- if or $alloy.clustering.enabled (eq .Values.controller.type "statefulset") }}
+{{- if include "collector.hasHeadlessService" . }}
 ---
 # Provides DNS names for the pods, so that they can discover each other before they are ready.
 apiVersion: v1

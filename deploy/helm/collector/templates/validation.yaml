@@ -6,74 +6,10 @@ It runs before the release's objects are updated, so it must not require any of 
 variable as a warning, except for some files that the configuration includes.
 */ -}}
 {{- include "collector.prepare" . -}}
-{{- $alloy := .Values.alloy -}}
-{{- $controller := .Values.controller -}}
-{{- $includesMountedFiles := and $alloy.configMap.create $alloy.mounts.extra (regexMatch `import\.file|scrape_config_files|\$\{file:` (include "collector.configMapData" .)) -}}
-{{- if and .Values.validation.enabled $alloy.configMap.create (not $alloy.command) (not $includesMountedFiles) }}
-{{- $name := printf "%s-validate" (include "collector.fullname" . | trunc 54 | trimSuffix "-") }}
-{{- $namespace := include "collector.namespace" . }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}
-  namespace: {{ $namespace }}
-  labels:
-    {{- include "collector.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-weight: "-1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-data:
-  {{- include "collector.configMapData" . }}
----
-apiVersion: batch/v1
-kind: Job
-metadata:
-  name: {{ $name }}
-  namespace: {{ $namespace }}
-  labels:
-    {{- include "collector.labels" . | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-install,pre-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-    helm.sh/hook-output-log-policy: hook-failed
-spec:
-  backoffLimit: 0
-  # Keeps the log of a failure for tools that do not print it.
-  ttlSecondsAfterFinished: 600
-  template:
-    # The selector labels would make the pod a peer, and a mesh's sidecar would keep it running.
-    metadata:
-      labels:
-        {{- merge (dict "sidecar.istio.io/inject" "false") ($controller.podLabels | default dict) | toYaml | nindent 8 }}
-      annotations:
-        linkerd.io/inject: disabled
-    spec:
-      restartPolicy: Never
-      automountServiceAccountToken: false
-      {{- /* The account can provide pull secrets, and on OpenShift the permission for the security context. */}}
-      {{- $account := include "collector.serviceAccountName" . }}
-      {{- if or (not .Values.serviceAccount.create) (lookup "v1" "ServiceAccount" $namespace $account) }}
-      serviceAccountName: {{ $account }}
-      {{- end }}
-      {{- $inherited := dict
-        "imagePullSecrets" (.Values.global.image.pullSecrets | default .Values.image.pullSecrets)
-        "securityContext" .Values.global.podSecurityContext
-        "nodeSelector" $controller.nodeSelector
-        "tolerations" $controller.tolerations
-        "affinity" (pick ($controller.affinity | default dict) "nodeAffinity") }}
-      {{- range $key, $value := $inherited }}
-      {{- with $value }}
-      {{ $key }}:
-        {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- end }}
-      containers:
-        {{- include "collector.validationContainer" . | nindent 8 }}
-      volumes:
-        - name: config
-          configMap:
-            name: {{ $name }}
+{{- if include "collector.validates" . }}
+{{- $hook := dict "root" . "name" "validate" "configMap" "validate" "events" "pre-install,pre-upgrade" "weight" 0 }}
+{{- include "collector.hookConfigMap" $hook }}
+{{- include "collector.hookJob" (set $hook "container" (include "collector.validationContainer" .)) }}
 {{- end }}
 
 {{- /* The collector's container, with `validate` in place of `run`. */ -}}

@@ -12,9 +12,7 @@ pub fn setup(env: &mut Installation) -> Result<()> {
     env.start_mocks(TARGET_PODS, false)?;
     env.expected.series = 0;
     env.expected.streams = TARGET_PODS;
-    // Two of these DaemonSets may run at the same time, and each needs its own storage directory.
-    let storage = format!("path: /var/lib/{}/", env.namespace);
-    env.merge_values(&env.documented(guide::LOG_DAEMONSET_VALUES)?.replace("path: /var/lib/", &storage))?;
+    env.merge_values(&env.documented(guide::LOG_DAEMONSET_VALUES)?)?;
     env.merge_fixture("log-daemonset.yaml")?;
     env.configure(&["examples/logs/node.alloy"])
 }
