@@ -17,6 +17,8 @@ import losses
 import mocks
 import sizing
 import store
+import teams
+import upgrades
 from release import Release
 
 # Installations that start at once would starve each other of CPU.
@@ -66,8 +68,15 @@ def main() -> int:
         "node-loss": autoscaling.node_loss,
         "cpu-request": autoscaling.cpu_request,
         "sizing": partial(sizing.recommended_deployment, options.collector),
+        "hooks": upgrades.hooks,
     }
     names = options.checks or list(checks)
+
+    # These collect the whole cluster.
+    exclusive: dict[str, Check] = {"teams": teams.forty, "team-label": teams.by_label_from_files}
+    if len(names) > 1 and set(names) & set(exclusive):
+        parser.error(f"each of the checks {', '.join(exclusive)} must run alone")
+    checks |= exclusive
     if unknown := set(names) - set(checks):
         parser.error(f"unknown check {min(unknown)}; the checks are {', '.join(checks)}")
     if "kube-prometheus" in names and not (options.operator and options.kube_prometheus):

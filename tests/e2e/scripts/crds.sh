@@ -13,7 +13,7 @@ definitions() {
 	if [[ $existing != *podlogs.monitoring.grafana.com* ]]; then
 		kubectl label --local -o json -f deploy/helm/collector/charts/crds/crds/podlogs.yaml "$label"
 	fi
-	for definition in ServiceMonitor:v1 PodMonitor:v1 Probe:v1 ScrapeConfig:v1alpha1; do
+	for definition in ServiceMonitor:v1 PodMonitor:v1 Probe:v1 PrometheusRule:v1 ScrapeConfig:v1alpha1; do
 		kind=${definition%:*}
 		plural=${kind,,}s
 		[[ $existing = *"/$plural.monitoring.coreos.com"* ]] || cat <<-END
