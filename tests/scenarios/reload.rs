@@ -138,6 +138,50 @@ async fn rejected_reload_releases_what_its_new_components_have_opened() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn statsd_exporter_needs_a_free_port_and_keeps_it_under_a_new_name() {
+    let directory = tempfile::tempdir().unwrap();
+    let collector = Collector::start(&directory, "").await;
+    let config = |label: &str, port: u16| {
+        format!(
+            "prometheus.exporter.statsd {label:?} {{\nlisten_udp = \"\"\nlisten_tcp = \"127.0.0.1:{port}\"\n}}\n"
+        )
+    };
+    let [own, taken] = [free_port(), free_port()];
+    let _in_use = TcpListener::bind(("127.0.0.1", taken)).unwrap();
+
+    collector.assert_rejects(&config("a", taken), "failed to listen").await;
+    collector.assert_accepts(&config("a", own)).await;
+    collector.assert_rejects(&config("a", taken), "failed to listen").await;
+    collector.assert_accepts(&config("b", own)).await;
+    wait_until("the exporter listens", TIMEOUT, || std::future::ready(is_listening(own))).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn source_of_a_rejected_reload_sends_nothing() {
+    let directory = tempfile::tempdir().unwrap();
+    let server = Server::start(|_| build_response(204, "")).await;
+    let log = directory.path().join("app.log");
+    std::fs::write(&log, "line\n").unwrap();
+    let writer = format!(
+        "loki.write \"x\" {{\nendpoint {{\nurl = {:?}\nbatch_wait = \"10ms\"\n}}\n}}\n",
+        server.url("/")
+    );
+    let source = format!(
+        "loki.source.file \"x\" {{\ntargets = [{{__path__ = {log:?}}}]\nforward_to = [loki.write.x.receiver]\n}}\n"
+    );
+    let collector =
+        Collector::start(&directory, &format!("{writer}prometheus.exporter.self \"removed\" {{ }}")).await;
+
+    let missing = "local.file \"token\" { filename = \"/missing/token\" }".to_owned();
+    for bad in [missing, LISTENERS[1].replace("PORT", &server.address().port().to_string())] {
+        collector.assert_rejects(&format!("{writer}{source}{bad}"), "Failed to build").await;
+    }
+
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    assert!(server.take().iter().all(|request| request.body().len() <= 1));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn http_block_without_its_password_leaves_the_listener_open() {
     let directory = tempfile::tempdir().unwrap();
     let collector = Collector::start(&directory, "").await;

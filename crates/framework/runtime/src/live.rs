@@ -411,6 +411,12 @@ impl LiveState {
         instance.task.clone()
     }
 
+    /// Drops the instance if it has not started.
+    pub fn drop_unstarted(&self) {
+        let unstarted = self.0.lock().instance.take_if(|instance| instance.run.is_some());
+        drop(unstarted);
+    }
+
     /// The run loop, if it was signalled to stop.
     pub fn stopping_task(&self) -> Option<Task> {
         self.0.lock().instance.as_ref().filter(|instance| instance.stopping)?.task.clone()

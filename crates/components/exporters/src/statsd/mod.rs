@@ -172,6 +172,10 @@ impl Exporter for Statsd {
         Ok(Self { arguments: arguments.clone(), state: Arc::new(Mutex::new(state)), relay })
     }
 
+    fn check_sockets(&self) -> Result<(), ClassifiedError> {
+        Sockets::open(&self.arguments).map(drop)
+    }
+
     async fn run(&self) -> Result<(), ClassifiedError> {
         let handle_input = |input: SocketInput<'_>| {
             let mut state = self.state.lock();

@@ -98,6 +98,14 @@ pub trait Exporter: Sized + Send + Sync + 'static {
         Selection::Nothing
     }
 
+    /// Checks that [`Exporter::run`] can open its sockets, so that a reload reports a taken port.
+    ///
+    /// # Errors
+    /// Returns the error that `run` would return.
+    fn check_sockets(&self) -> Result<(), ClassifiedError> {
+        Ok(())
+    }
+
     /// Runs background work between scrapes, for exporters that receive pushed data. This future is dropped
     /// before that of the next instance starts.
     ///
@@ -173,6 +181,11 @@ struct ActiveExporter<E> {
 }
 
 impl<E: Exporter> ActiveExporter<E> {
+    fn check_sockets(&self) {
+        if let Err(error) = self.exporter.load().check_sockets() {
+            self.health.update_failed(error);
+        }
+    }
     fn report_health(&self) {
         self.errors.lock().report_health(&self.id, self.exporter.load().degradation(), &self.health);
     }
@@ -197,13 +210,19 @@ impl<E: Exporter> Component for ExporterComponent<E> {
             exporter: ArcSwap::from_pointee(E::new(&arguments, setup)?),
             errors: Mutex::default(),
         });
+        active.check_sockets();
         setup.serve(Arc::new(MetricsHandler(active.clone())));
         let exports = Self::exports(&active.exporter.load(), setup)?;
         Ok((Self(active), exports))
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
+        let mut is_update = false;
         loop {
+            // The previous work has released its sockets.
+            if std::mem::replace(&mut is_update, true) {
+                self.0.check_sockets();
+            }
             self.0.report_health();
             let mut work = pin!(self.work());
             loop {
@@ -247,6 +266,9 @@ impl<E: Exporter> ExporterComponent<E> {
                         let mut errors = self.0.errors.lock();
                         // The work is still running, so clear any earlier failure.
                         let has_recovered = errors.background_error.take().is_some();
+                        if has_recovered && errors.update_error.is_none() {
+                            self.0.health.clear_update_failure();
+                        }
                         let has_changed = errors.remove_expired() || has_recovered;
                         drop(errors);
                         if has_changed {

@@ -8,6 +8,7 @@ use syntax::{Diagnostics, Severity};
 
 use super::blame::{Blame, Responsibility, dependents_of};
 use super::planning::PlanOutcome;
+use super::switch::SourceStart;
 use super::{Engine, LoadTrigger};
 use crate::error::{Findings, LoadError, LoadReport};
 use crate::failure::{self, Failure};
@@ -127,7 +128,9 @@ impl Engine {
         }
 
         let updated: HashSet<Arc<str>> = evaluation.updates.iter().map(|(node, _)| node.id.clone()).collect();
-        let switch = self.switch(graph.clone(), evaluation).await?;
+        let is_doubtful = !blame.after_switch(&graph, &evaluation.failures).is_empty();
+        let start = if is_doubtful { SourceStart::Deferred } else { SourceStart::AtOnce };
+        let switch = self.switch(graph.clone(), evaluation, start).await?;
         let errors = blame.after_switch(&graph, &switch.failures);
         if !errors.is_empty() {
             self.retry.switched_back();
@@ -135,6 +138,7 @@ impl Engine {
             return Err(LoadError::Rejected(findings(errors)));
         }
 
+        self.start(Vec::new(), SourceStart::AtOnce);
         if !is_first {
             warnings.extend(blame.remaining(&switch.failures));
         }
@@ -226,7 +230,7 @@ fn compare(previous: &Graph, graph: &Graph, updated: &HashSet<Arc<str>>) -> Chan
         graph.components().map(|node| node.id.clone()).filter(|id| is_selected(id)).collect()
     };
     let is_edited = |id: &str| updated.contains(id) || previous.get(id).is_none();
-    let dependents = dependents_of(graph, |node| is_edited(&node.id) && !super::blame::has_receiver(node));
+    let dependents = dependents_of(graph, |node| is_edited(&node.id));
 
     Change {
         at: SystemTime::now(),

@@ -13,6 +13,9 @@ use crate::module::Module;
 use crate::plan::{FindingCollector, Kind, PlannedNode};
 use crate::setting::HTTP;
 
+/// The names under which components export their receivers.
+const RECEIVER_EXPORTS: [&str; 2] = ["receiver", "input"];
+
 /// The blocks whose failure rejects a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Responsibility {
@@ -83,8 +86,7 @@ impl Blame {
         }
 
         let updated: HashSet<&str> = evaluation.updates.iter().map(|(node, _)| &*node.id).collect();
-        let has_outdated_input =
-            dependents_of(graph, |node| updated.contains(&*node.id) && !has_receiver(node));
+        let has_outdated_input = dependents_of(graph, |node| updated.contains(&*node.id));
         let may_free_resource =
             !updated.is_empty() || removed.iter().any(|node| node.live.control().is_some());
 
@@ -154,12 +156,20 @@ pub(super) fn has_receiver(node: &Node) -> bool {
     node.live.control().is_some_and(|control| control.has_receiver())
 }
 
-/// Returns the IDs of the nodes that reference a selected node, directly or not.
+/// Returns the IDs of the nodes that use a value of a selected node, directly or not. A receiver does not count,
+/// because it outlasts updates.
 pub(super) fn dependents_of(graph: &Graph, is_selected: impl Fn(&Node) -> bool) -> HashSet<&str> {
+    let is_receiver =
+        |path: &Vec<String>| path.first().is_some_and(|export| RECEIVER_EXPORTS.contains(&&**export));
     let mut dependents = HashSet::new();
+
     for node in graph.nodes() {
-        if dependents.contains(&*node.id) || is_selected(node) {
-            dependents.extend(node.dependents.iter().map(|id| &**id));
+        let mut values =
+            node.dependencies.iter().filter(|dependency| !dependency.fields.iter().all(is_receiver));
+        if values.any(|used| {
+            dependents.contains(&*used.id) || graph.get(&used.id).is_some_and(|used| is_selected(used))
+        }) {
+            dependents.insert(&*node.id);
         }
     }
     dependents

@@ -46,6 +46,10 @@ impl Engine {
         let mut rejections = Vec::new();
         for node in self.graph.nodes() {
             let Some(control) = node.live.control() else { continue };
+            // A source that has yet to start has the arguments of its build, or gets newer ones when it starts.
+            if node.live.task().is_none() {
+                continue;
+            }
             let (step, reason) = match timeout_at(deadline, control.applied()).await {
                 Ok(Ok(())) => continue,
                 Ok(Err(reason)) => (FailedStep::Update, reason),

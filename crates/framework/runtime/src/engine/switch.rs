@@ -20,12 +20,21 @@ use crate::failure::{FailedStep, Failure};
 use crate::graph::{Graph, Node};
 use crate::live::Task;
 use crate::plan::{Kind, PlannedNode};
+use crate::setting::HTTP;
 
 /// How long new components wait for removed ones that may hold the same resource, such as a port or
 /// directory.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Updates = Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>;
+
+/// When a switch starts its new sources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SourceStart {
+    AtOnce,
+    /// The switch will probably be undone, and what a source has sent cannot be. [`Engine::start`] starts them.
+    Deferred,
+}
 
 /// A switch that can still be undone. Dropping it stops the removed components that others have referenced.
 pub(super) struct Switch {
@@ -53,10 +62,11 @@ impl Engine {
         &mut self,
         graph: Arc<Graph>,
         evaluation: GraphEvaluation,
+        sources: SourceStart,
     ) -> Result<Switch, LoadError> {
         let GraphEvaluation { mut failures, updates, needs_replan, .. } = evaluation;
         let removed = self.graph.removed_by(&graph);
-        let has_changes = !removed.is_empty() || !updates.is_empty();
+        let update_count = updates.len();
 
         let old = std::mem::replace(&mut self.graph, graph.clone());
         *self.shared.graph.write() = graph.clone();
@@ -69,18 +79,20 @@ impl Engine {
 
         let gate = self.remove(removed.clone());
         wait_for_resources(removed.iter().filter(|node| node.dependents.is_empty())).await;
-        self.start(updates);
+        self.start(updates, sources);
 
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
         if self.running.is_some() {
             failures.extend(self.confirm(deadline).await);
         }
+        let failed_updates = failures.iter().filter(|failure| failure.step == FailedStep::Update).count();
+        let has_changes = !removed.is_empty() || update_count > failed_updates;
         if has_changes && !failures.is_empty() && Instant::now() < deadline {
             // A removed or updated component may have held a resource, or exported an outdated value.
             release_resources(&removed, &failures).await;
             let evaluation = self.evaluate(&graph).await?;
             self.needs_replan.extend(evaluation.needs_replan);
-            self.start(evaluation.updates);
+            self.start(evaluation.updates, sources);
             failures = evaluation.failures;
             failures.extend(self.confirm(deadline).await);
         }
@@ -109,8 +121,9 @@ impl Engine {
         drop(switch.gate);
         self.wait_for_evaluations().await;
 
+        self.graph.removed_by(&previous).iter().for_each(|node| node.live.drop_unstarted());
         let evaluation = self.evaluate_afresh(&previous).await?;
-        self.switch(previous, evaluation).await?;
+        self.switch(previous, evaluation, SourceStart::AtOnce).await?;
         self.notify_wired();
         Ok(())
     }
@@ -125,9 +138,13 @@ impl Engine {
             node.live.withdraw_arguments();
         }
 
-        // A build can start tasks and open files, which only the run loop ends in order.
+        // A source must not send anything. Other components can have opened queues, which only their run loop
+        // closes in order.
         let added = graph.removed_by(&self.graph);
         for node in &added {
+            if is_source(node) {
+                node.live.drop_unstarted();
+            }
             node.live.stop(Stop::Removed);
             node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
         }
@@ -137,7 +154,7 @@ impl Engine {
         // This restores the health, the values of modules and the logging settings.
         let GraphEvaluation { updates, needs_replan, .. } = self.evaluate_afresh(&self.graph).await?;
         self.needs_replan.extend(needs_replan);
-        self.start(updates);
+        self.start(updates, SourceStart::AtOnce);
         self.mark_rewired();
         Ok(())
     }
@@ -151,8 +168,9 @@ impl Engine {
     }
 
     /// Starts the newly built components and delivers new arguments to the others.
-    fn start(&self, updates: Updates) {
-        for node in self.graph.components() {
+    pub(super) fn start(&self, updates: Updates, sources: SourceStart) {
+        for node in self.graph.components().filter(|node| sources == SourceStart::AtOnce || !is_source(node))
+        {
             node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);
         }
         for (node, arguments) in updates {
@@ -198,6 +216,11 @@ impl Engine {
         self.removed.push(RemovedComponents { nodes, drain });
         open_gate
     }
+}
+
+/// Whether a component acts on its own, and no other needs it. The `http` block has its effect when it is built.
+fn is_source(node: &Node) -> bool {
+    node.dependents.is_empty() && !has_receiver(node) && *node.id != *HTTP
 }
 
 /// Stops the removed components that may hold what a failed one needs. A component with a receiver may still

@@ -243,9 +243,8 @@ async fn shutdown_aborts_stuck_removed_components() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hanging_evaluation_does_not_block_shutdown() {
-    let harness = Harness::running("fake.node \"a\" { value = \"no\" }").await;
-    let config = "fake.node \"a\" { value = \"no\" }\n fake.node \"b\" {\n build_error = fake.node.a.out\n build_blocks = fake.node.a.out == \"\"\n}";
-    harness.load(config).await.unwrap_err();
+    let config = "fake.node \"a\" { late = true }\n fake.node \"b\" {\n build_error = fake.node.a.out\n build_blocks = fake.node.a.out == \"\"\n}";
+    let harness = Harness::running(config).await;
     harness.director.wait_for("run fake.node.a").await;
     harness.director.send_command("fake.node.a", FakeCommand::Export("".to_value()));
     harness.director.wait_for("building fake.node.b").await;

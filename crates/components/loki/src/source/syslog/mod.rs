@@ -121,19 +121,20 @@ impl Component for Syslog {
         let mut health_ticks = interval(HEALTH_INTERVAL);
         loop {
             tokio::select! {
-                event = context.next() => match event {
-                    Event::Update(arguments) => {
-                        let updated = self.update(arguments, context.setup()).await;
-                        self.update_error = updated.err().map(|error| {
-                            context.health().reject_update(error);
-                            context.health().get().error()
-                        });
-                    }
-                    Event::Debug(reply) => reply.send(&self.debug_info()),
-                    Event::Stop(_) => break,
-                },
-                _ = health_ticks.tick() => self.report_health(context.setup()),
-            }
+                            event = context.next() => match event {
+                                Event::Update(arguments) => {
+                                    let updated = self.update(arguments, context.setup()).await;
+                                    self.update_error = updated.err().map(|error| {
+                                        context.health().reject_update(error);
+                                        context.health().get().error()
+                                    });
+            self.report_health(context.setup());
+                                }
+                                Event::Debug(reply) => reply.send(&self.debug_info()),
+                                Event::Stop(_) => break,
+                            },
+                            _ = health_ticks.tick() => self.report_health(context.setup()),
+                        }
         }
         for listeners in self.listeners {
             listeners.stop().await;
