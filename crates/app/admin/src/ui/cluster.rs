@@ -35,7 +35,11 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     };
     let peers = crate::api::configuration::comparable_peers(cluster);
     let mean = peers.iter().map(|peer| peer.load).sum::<u64>() as f64 / peers.len().max(1) as f64;
-    let ((stats, warnings), (moves, _)) = tokio::join!(figures::cluster_wide(api), moves::cluster_wide(api));
+    let ((stats, warnings), (moves, _), membership) = tokio::join!(
+        figures::cluster_wide(api),
+        moves::cluster_wide(api),
+        super::history::membership_section(api)
+    );
     let notes =
         Part::Notes(lost(api, TARGETS_MOVED).into_iter().chain(partial_data_notes(warnings)).collect());
     let mut parts = vec![summary(&peers, &stats, mean), notes];
@@ -50,7 +54,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let load_note = Part::Text(vec![Inline::Muted(load_note.to_owned())]);
     parts.push(Part::Section("Nodes", vec![Part::Table(nodes(&peers, &stats, mean)), load_note]));
     parts.push(Part::Columns(vec![
-        super::history::membership_section(api),
+        membership,
         Part::Section("Simulate scaling", simulation(cluster, &peers, request).await),
     ]));
     parts.push(Part::Section("Recent moves", vec![Part::Table(moves_table(&moves))]));

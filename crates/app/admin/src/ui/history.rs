@@ -6,10 +6,12 @@ use super::page::{Column, Inline, Line, Page, Part, Table, count, link, text};
 use super::partial_data_notes;
 use crate::Api;
 use crate::api::history;
-use crate::timeline::{Event, Timeline};
+use crate::timeline::{Event, EventKind, Timeline};
 
 /// The number of events in a section of another page.
 const OVERVIEW_EVENTS: usize = 10;
+/// The number of recent events among which joins and leaves are searched. It bounds the cost of an update.
+const SEARCHED_EVENTS: usize = 100;
 
 pub(super) async fn page(api: &Api) -> Page {
     let (timeline, warnings) = history::cluster_wide(api).await;
@@ -43,8 +45,13 @@ pub(super) async fn section(api: &Api) -> Part {
 }
 
 /// Returns the section of the clustering page.
-pub(super) fn membership_section(api: &Api) -> Part {
-    Part::Section("Joins and leaves", vec![table(&api.history.membership(OVERVIEW_EVENTS))])
+pub(super) async fn membership_section(api: &Api) -> Part {
+    let (mut excerpt, _) = history::excerpt(api, SEARCHED_EVENTS).await;
+    let timeline = &mut excerpt.timeline;
+
+    timeline.events.retain(|event| event.kind == EventKind::Membership);
+    timeline.events.truncate(OVERVIEW_EVENTS);
+    Part::Section("Joins and leaves", vec![table(timeline)])
 }
 
 fn time(ms: u64) -> Inline {

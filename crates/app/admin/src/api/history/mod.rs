@@ -65,18 +65,6 @@ impl History {
         excerpt
     }
 
-    /// Returns the last changes of the membership that this node has recorded, the newest first.
-    pub(crate) fn membership(&self, limit: usize) -> Timeline {
-        let excerpt = self.0.lock();
-        let changes =
-            excerpt.timeline.events.iter().filter(|event| event.kind == timeline::EventKind::Membership);
-
-        let mut events = Vec::from_iter(changes.cloned());
-        events.sort_by_key(|event| std::cmp::Reverse(event.start_ms));
-        events.truncate(limit);
-        Timeline { events, ..Timeline::default() }
-    }
-
     /// Removes and returns the events of a node that stops. Its problems end now.
     pub(crate) fn take(&self) -> Excerpt {
         let mut excerpt = std::mem::take(&mut *self.0.lock());
