@@ -249,7 +249,7 @@ fn execute(Cli { command, warnings }: Cli) -> ExitCode {
         Command::Lsp(lsp) => lsp.execute(),
         Command::Test(test) => test.execute(),
         Command::Plan(plan) => plan.execute(),
-Command::Compare(compare) => compare.execute(),
+        Command::Compare(compare) => compare.execute(),
         Command::Convert(convert) => convert.execute(),
         Command::Rbac(rbac) => rbac.execute(),
         Command::Queue(queue) => queue.execute(),

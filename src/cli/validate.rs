@@ -82,8 +82,9 @@ impl Validate {
 
 /// Validates a configuration that has been read.
 pub(super) fn validate_source(source: &runtime::Source, stability: Stability) -> Findings {
-let Findings { diagnostics, sources } = runtime::validate(source, registry::families(), stability, super::VERSION);
-Findings { diagnostics: source.relocate(config_lint::review(diagnostics, &sources)), sources }
+    let Findings { diagnostics, sources } =
+        runtime::validate(source, registry::families(), stability, super::VERSION);
+    Findings { diagnostics: source.relocate(config_lint::review(diagnostics, &sources)), sources }
 }
 
 /// Validates a configuration.

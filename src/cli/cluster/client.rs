@@ -98,9 +98,9 @@ impl std::error::Error for NotFound {}
 pub(super) struct Denied(String);
 
 impl fmt::Display for Denied {
-fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-f.write_str(&self.0)
-}
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
 }
 
 impl std::error::Error for Denied {}
@@ -324,7 +324,10 @@ pub(in crate::cli) fn denial(status: http::StatusCode, text: &str) -> Option<any
                 .to_owned()
         }
         http::StatusCode::FORBIDDEN => {
-            format!("--server responded with {status}: {}", printable(text.lines().next().unwrap_or_default()))
+            format!(
+                "--server responded with {status}: {}",
+                printable(text.lines().next().unwrap_or_default())
+            )
         }
         _ => return None,
     };

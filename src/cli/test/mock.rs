@@ -52,11 +52,14 @@ pub fn families() -> runtime::Families {
 
 /// Returns all components, with those mocked that are not `is_real`. The registrations are never freed.
 pub fn families_with_mocks(is_real: fn(&str) -> bool) -> Vec<&'static [Registration]> {
-let mock_if_external = |registration: &Registration| {
-if is_real(registration.name) { *registration } else { registration.test_double() }
-};
+    let mock_if_external = |registration: &Registration| {
+        if is_real(registration.name) { *registration } else { registration.test_double() }
+    };
 
-registry::families().iter().map(|family| &*Vec::leak(family.iter().map(mock_if_external).collect())).collect()
+    registry::families()
+        .iter()
+        .map(|family| &*Vec::leak(family.iter().map(mock_if_external).collect()))
+        .collect()
 }
 
 /// The mock receivers and their recorded data.

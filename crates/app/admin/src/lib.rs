@@ -80,7 +80,7 @@ pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
     peer_query::serve(api, cluster, nodes::NodeFigures::new(api));
     peer_query::serve(api, cluster, api::peer_taps::PollTap::new(cluster.authenticates_peers()));
     peer_query::serve(api, cluster, plan::pages::ListSeries);
-peer_query::serve(api, cluster, problems::Problems);
+    peer_query::serve(api, cluster, problems::Problems);
     peer_query::serve(api, cluster, api::records::AdoptRecords);
     peer_query::serve(api, cluster, scale::NodeLoad);
 }
@@ -209,8 +209,8 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/explain", get(api::diagnosis::get))
         .route("/api/v1/forwarding", get(api::forwarding::list))
         .route("/api/v1/plan/series", axum::routing::post(plan::pages::post))
-.route("/api/v1/plan/state", get(plan::state::get))
-.route("/api/v1/problems", get(problems::list))
+        .route("/api/v1/plan/state", get(plan::state::get))
+        .route("/api/v1/problems", get(problems::list))
         .route("/api/v1/targets", get(targets::list))
         .route("/api/v1/dropped", get(dropped::list))
         .route("/api/v1/relabel/{*id}", get(playground::evaluate).post(playground::evaluate))

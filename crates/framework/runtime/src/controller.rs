@@ -99,10 +99,11 @@ impl Controller {
     /// # Errors
     /// Fails if the controller's metrics cannot be registered, which does not happen in practice.
     pub fn start(options: Options) -> Result<Self, prometheus::Error> {
-        let mut stdlib = syntax::stdlib::root(&StdlibOptions { stability: options.stability, version: options.version });
-if let Some(preview) = options.services.get::<crate::Preview>() {
-preview.apply(&mut stdlib);
-}
+        let mut stdlib =
+            syntax::stdlib::root(&StdlibOptions { stability: options.stability, version: options.version });
+        if let Some(preview) = options.services.get::<crate::Preview>() {
+            preview.apply(&mut stdlib);
+        }
         let metrics = Arc::new(Metrics::new(options.cluster_name)?);
         let graph = Arc::new(Graph::default());
         let shared = Arc::new(Shared {

@@ -374,11 +374,11 @@ impl Evaluator {
     ) -> Result<Arc<dyn ErasedArguments>, Diagnostics> {
         let scope = node.scope.scope_with(exports.iter().cloned()).with_warnings(warnings);
         let mut arguments = node.kind.decode(&node.block, &scope, self.stability);
-if let Some(preview) = self.services.get::<crate::Preview>() {
-arguments = arguments.map_err(|findings| preview.tolerate(findings));
-}
+        if let Some(preview) = self.services.get::<crate::Preview>() {
+            arguments = arguments.map_err(|findings| preview.tolerate(findings));
+        }
 
-arguments.inspect_err(|findings| {
+        arguments.inspect_err(|findings| {
             // Only an environment variable is missing. Placeholder exports let the dependants run.
             if !findings.has_errors() {
                 node.live.set_placeholder_exports(node.kind);

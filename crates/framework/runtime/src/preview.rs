@@ -32,6 +32,9 @@ impl Preview {
 
     /// Converts the errors of an evaluation to warnings.
     pub(crate) fn tolerate(&self, findings: Diagnostics) -> Diagnostics {
-        findings.into_iter().map(|diagnostic| Diagnostic { severity: Severity::Warning, ..diagnostic }).collect()
+        findings
+            .into_iter()
+            .map(|diagnostic| Diagnostic { severity: Severity::Warning, ..diagnostic })
+            .collect()
     }
 }

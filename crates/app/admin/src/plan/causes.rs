@@ -37,7 +37,11 @@ fn rule_edits(old: &[Rule], new: &[Rule], component: &Component) -> Vec<RuleEdit
             let text = format!("{} no longer has the rule: {}", component.id, old_rest[0].cause().text);
             Cause { location: component.location.clone(), text }
         };
-        edits.push(RuleEdit { old: is_removed.then_some(old_index), new: is_added.then_some(new_index), cause });
+        edits.push(RuleEdit {
+            old: is_removed.then_some(old_index),
+            new: is_added.then_some(new_index),
+            cause,
+        });
         (old_index, new_index) = (old_index + usize::from(is_removed), new_index + usize::from(is_added));
     }
     edits
@@ -64,7 +68,10 @@ pub(super) fn of_path(impact: &Impact<'_>, job: &Component) -> Option<Cause> {
     };
     let changed_tenant = |new: &&Component| {
         let is_changed = impact.old.get(&new.id)?.destinations != new.destinations;
-        is_changed.then(|| Cause { location: new.location.clone(), text: format!("{} changes its destination", new.id) })
+        is_changed.then(|| Cause {
+            location: new.location.clone(),
+            text: format!("{} changes its destination", new.id),
+        })
     };
 
     path.iter().find_map(|new| {
@@ -82,26 +89,37 @@ pub(super) struct TargetCauses {
 
 impl TargetCauses {
     /// Prepares the causes of `targets`. If there are several edits, it replays the rules to choose among them.
-    pub fn find<'a>(impact: &Impact<'_>, job: &JobTargets<'_>, targets: impl Iterator<Item = &'a Labels>) -> Self {
+    pub fn find<'a>(
+        impact: &Impact<'_>,
+        job: &JobTargets<'_>,
+        targets: impl Iterator<Item = &'a Labels>,
+    ) -> Self {
         let Some(new) = job.new else {
-            let removed = job.old.map(|old| Cause { location: old.location.clone(), text: format!("{} is removed", old.id) });
+            let removed = job
+                .old
+                .map(|old| Cause { location: old.location.clone(), text: format!("{} is removed", old.id) });
             return Self { by_target: HashMap::new(), fallback: removed };
         };
 
         let shapes_target = |name: &str| super::series::TARGET_ARGUMENTS.contains(&name);
         let of_job = component_cause(impact, new, shapes_target);
         let upstream = reachable(&impact.new, &new.id, |component| &component.inputs);
-        let edited: Vec<EditedRules<'_>> = upstream.iter().rev().filter_map(|new| EditedRules::new(impact, new)).collect();
+        let edited: Vec<EditedRules<'_>> =
+            upstream.iter().rev().filter_map(|new| EditedRules::new(impact, new)).collect();
 
         let mut by_target = HashMap::new();
-        let edits = edited.iter().map(|rules| rules.edits.len()).sum::<usize>() + usize::from(of_job.is_some());
+        let edits =
+            edited.iter().map(|rules| rules.edits.len()).sum::<usize>() + usize::from(of_job.is_some());
         if edits > 1 && job.old.is_some() {
-            let mut wanted: HashSet<String> = targets.map(|target| key(targets::name(target)).to_owned()).collect();
+            let mut wanted: HashSet<String> =
+                targets.map(|target| key(targets::name(target)).to_owned()).collect();
             edited.iter().for_each(|rules| rules.explain(impact, &mut wanted, &mut by_target));
         }
 
         let of_list = || {
-            let edited = upstream.iter().find(|new| impact.old.get(&new.id).is_none_or(|old| old.source != new.source));
+            let edited = upstream
+                .iter()
+                .find(|new| impact.old.get(&new.id).is_none_or(|old| old.source != new.source));
             let edited = edited.unwrap_or(&new);
             Cause { location: edited.location.clone(), text: format!("{} changes its targets", edited.id) }
         };
@@ -137,7 +155,12 @@ impl<'a> EditedRules<'a> {
     }
 
     /// Replays both lists on the input until it has found the `wanted` targets.
-    fn explain(&self, impact: &Impact<'_>, wanted: &mut HashSet<String>, causes: &mut HashMap<String, Cause>) {
+    fn explain(
+        &self,
+        impact: &Impact<'_>,
+        wanted: &mut HashSet<String>,
+        causes: &mut HashMap<String, Cause>,
+    ) {
         let Some(input) = impact.blocks.get(self.id).and_then(targets_argument) else { return };
         let [old_rules, new_rules] = [self.old, self.new].map(|rules| compile(rules, NameScheme::Utf8));
 
@@ -148,7 +171,9 @@ impl<'a> EditedRules<'a> {
 
             let [old, new] = [&old_rules, &new_rules].map(|rules| Replay::new(rules, &labels));
             let outputs = old.output.iter().chain(&new.output).filter(|_| old.output != new.output);
-            let keys = outputs.flat_map(|output| [output.get("__address__").unwrap_or_default().to_owned(), targets::name_of(output)]);
+            let keys = outputs.flat_map(|output| {
+                [output.get("__address__").unwrap_or_default().to_owned(), targets::name_of(output)]
+            });
             for key in keys.filter(|key| wanted.remove(key)) {
                 causes.extend(self.responsible(&old, &new).map(|edit| (key, edit.cause.clone())));
             }
@@ -157,7 +182,9 @@ impl<'a> EditedRules<'a> {
 
     /// Prefers the edit of the rule that drops the target, and else takes the first with another effect.
     fn responsible(&self, old: &Replay, new: &Replay) -> Option<&RuleEdit> {
-        let drops = |replay: &Replay, index: Option<usize>| replay.output.is_none() && index == Some(replay.effects.len());
+        let drops = |replay: &Replay, index: Option<usize>| {
+            replay.output.is_none() && index == Some(replay.effects.len())
+        };
         let effect = |replay: &Replay, index: Option<usize>| replay.effects.get(index?).copied().flatten();
 
         let dropping = self.edits.iter().find(|edit| drops(new, edit.new) || drops(old, edit.old));

@@ -42,12 +42,12 @@ pub(super) fn between<'a, 'b>(
 
 /// Also masks the labels whose names indicate a secret, as the HTTP API does for exports.
 pub(super) fn mask_by_name(mut deltas: Vec<Delta>) -> Vec<Delta> {
-for pair in deltas.iter_mut().flat_map(|delta| delta.chunks_exact_mut(2)) {
-if !pair[1].is_empty() && !pair[0].starts_with("__meta_") && syntax::is_secret_name(&pair[0]) {
-MASK.clone_into(&mut pair[1]);
-}
-}
-deltas
+    for pair in deltas.iter_mut().flat_map(|delta| delta.chunks_exact_mut(2)) {
+        if !pair[1].is_empty() && !pair[0].starts_with("__meta_") && syntax::is_secret_name(&pair[0]) {
+            MASK.clone_into(&mut pair[1]);
+        }
+    }
+    deltas
 }
 
 /// Turns the previous set into the next one.

@@ -26,16 +26,24 @@ pub(super) fn compare(impact: &Impact<'_>, plan: &mut Plan) {
                 added_senders: Vec::new(),
                 removed_senders: Vec::new(),
             });
-            let senders = if new.contains(destination) { &mut change.added_senders } else { &mut change.removed_senders };
+            let senders = if new.contains(destination) {
+                &mut change.added_senders
+            } else {
+                &mut change.removed_senders
+            };
             senders.push(id.to_owned());
         }
 
         // Only scraped series are known.
         let edits_series = |role: &Role| matches!(role, Role::SeriesRules(_) | Role::Writer { .. });
-        let is_pushed = path.first().is_some_and(|source| !matches!(source.role, Role::Scrape(_) | Role::Monitors));
+        let is_pushed =
+            path.first().is_some_and(|source| !matches!(source.role, Role::Scrape(_) | Role::Monitors));
         let mut editors = path.iter().filter(|new| edits_series(&new.role));
         if is_pushed && editors.any(|new| impact.old.get(&new.id).is_none_or(|old| old.role != new.role)) {
-            plan.add_unknown(id, "its series pass changed rules or labels, but are unknown, because they are not scraped");
+            plan.add_unknown(
+                id,
+                "its series pass changed rules or labels, but are unknown, because they are not scraped",
+            );
         }
     }
     plan.destinations = changes.into_values().collect();
@@ -43,9 +51,12 @@ pub(super) fn compare(impact: &Impact<'_>, plan: &mut Plan) {
 
 /// Returns the components that send data, and receive none from another.
 fn sources(components: &Components) -> BTreeSet<&str> {
-    let receivers: BTreeSet<&String> = components.values().flat_map(|component| &component.receivers).collect();
+    let receivers: BTreeSet<&String> =
+        components.values().flat_map(|component| &component.receivers).collect();
     let senders = components.values().filter(|component| !component.receivers.is_empty());
-    let sources = senders.filter(|sender| !receivers.contains(&sender.id) && !matches!(sender.role, Role::SeriesRules(_) | Role::Limit));
+    let sources = senders.filter(|sender| {
+        !receivers.contains(&sender.id) && !matches!(sender.role, Role::SeriesRules(_) | Role::Limit)
+    });
     sources.map(|source| source.id.as_str()).collect()
 }
 

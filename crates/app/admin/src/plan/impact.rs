@@ -42,8 +42,8 @@ impl<'a> Impact<'a> {
 
         for block in preview.evaluated_blocks() {
             let component = Component::new(&block, preview);
-impact.blocks.insert(block.id.clone(), block);
-impact.add(component, overridden);
+            impact.blocks.insert(block.id.clone(), block);
+            impact.add(component, overridden);
         }
         impact
     }
@@ -65,14 +65,20 @@ impact.add(component, overridden);
             let is_evaluated = doubt.is_none();
             new = Component {
                 location: new.location,
-                destinations: if is_evaluated { with_tenants_of(old, &new.destinations) } else { old.destinations.clone() },
+                destinations: if is_evaluated {
+                    with_tenants_of(old, &new.destinations)
+                } else {
+                    old.destinations.clone()
+                },
                 role: if is_evaluated && new.role == old.role { new.role } else { old.role.clone() },
                 ..old.clone()
             };
         }
 
         let exports = match new.role {
-            Role::TargetRules(_) if new.has_secret_rule() => Some(format!("a rule of {id} compares with a secret")),
+            Role::TargetRules(_) if new.has_secret_rule() => {
+                Some(format!("a rule of {id} compares with a secret"))
+            }
             Role::TargetRules(_) => doubt.clone(),
             _ if !is_affected => None,
             _ => doubt.clone().or_else(|| self.doubt_about_mock(&new)),
@@ -84,19 +90,29 @@ impact.add(component, overridden);
     }
 
     fn changes_exports(&self, id: &str) -> bool {
-        let is_same_source = |new: &Component| self.running.equal_discovery(new).is_some_and(|old| old.id == id);
-        self.affected.contains(id) && (self.doubtful_exports.contains_key(id) || !self.new.get(id).is_some_and(is_same_source))
+        let is_same_source =
+            |new: &Component| self.running.equal_discovery(new).is_some_and(|old| old.id == id);
+        self.affected.contains(id)
+            && (self.doubtful_exports.contains_key(id) || !self.new.get(id).is_some_and(is_same_source))
     }
 
     fn doubt_about_arguments(&self, new: &Component, overridden: &BTreeSet<String>) -> Option<String> {
         let known = &self.running.environment.variables;
         let id = &new.id;
 
-        if let Some(name) = new.variables.iter().find(|name| !known.contains_key(*name) && !overridden.contains(*name)) {
-            return Some(format!("{id} reads the variable {name}, whose value is unknown; pass it with --env"));
+        if let Some(name) =
+            new.variables.iter().find(|name| !known.contains_key(*name) && !overridden.contains(*name))
+        {
+            return Some(format!(
+                "{id} reads the variable {name}, whose value is unknown; pass it with --env"
+            ));
         }
         let of_input = new.inputs.iter().find_map(|input| self.doubtful_exports.get(input)).cloned();
-        of_input.or_else(|| new.settings.is_none().then(|| format!("{id} cannot be evaluated with the values that the node reveals")))
+        of_input.or_else(|| {
+            new.settings
+                .is_none()
+                .then(|| format!("{id} cannot be evaluated with the values that the node reveals"))
+        })
     }
 
     /// A mock has the exports of a running component, which are right only for the same arguments.
@@ -107,15 +123,16 @@ impact.add(component, overridden);
 
         let id = &new.id;
         let Some(old) = self.old.get(id) else { return Some(format!("{id} is new")) };
-        (old.settings != new.settings || new.job.is_some() && self.changes_targets(id)).then(|| format!("{id} changes"))
+        (old.settings != new.settings || new.job.is_some() && self.changes_targets(id))
+            .then(|| format!("{id} changes"))
     }
 
     fn changes_targets(&self, id: &str) -> bool {
-let before: HashSet<_> = self.running.targets.get(id).into_iter().flatten().cloned().collect();
-before != self.blocks.get(id).into_iter().flat_map(super::targets::of_job).collect()
-}
+        let before: HashSet<_> = self.running.targets.get(id).into_iter().flatten().cloned().collect();
+        before != self.blocks.get(id).into_iter().flat_map(super::targets::of_job).collect()
+    }
 
-pub fn is_affected(&self, id: &str) -> bool {
+    pub fn is_affected(&self, id: &str) -> bool {
         self.affected.contains(id)
     }
 
@@ -143,8 +160,10 @@ pub fn is_affected(&self, id: &str) -> bool {
         for new in self.new.values().filter(|new| self.is_affected(&new.id)) {
             let old = self.old.get(&new.id);
             let doubt = self.doubt(&new.id);
-            let arguments = old.filter(|_| doubt.is_none()).map(|old| new.changed_settings(old)).unwrap_or_default();
-            let is_changed = old.is_none_or(|old| !arguments.is_empty() || doubt.is_some() && old.source != new.source);
+            let arguments =
+                old.filter(|_| doubt.is_none()).map(|old| new.changed_settings(old)).unwrap_or_default();
+            let is_changed =
+                old.is_none_or(|old| !arguments.is_empty() || doubt.is_some() && old.source != new.source);
 
             if let Some(doubt) = doubt.filter(|_| new.job.is_some() || is_changed || new.name == "foreach") {
                 let subject = if new.job.is_some() { "targets" } else { "arguments" };
@@ -164,16 +183,26 @@ pub fn is_affected(&self, id: &str) -> bool {
     }
 
     /// Describes the effect of a changed component that no replay covers.
-    fn unknown_effect(&self, new: &Component, old: Option<&Component>, arguments: &BTreeSet<&str>) -> Option<&'static str> {
-        let is_rewired = old.is_some() && arguments.iter().all(|name| ["forward_to", "output"].contains(name));
+    fn unknown_effect(
+        &self,
+        new: &Component,
+        old: Option<&Component>,
+        arguments: &BTreeSet<&str>,
+    ) -> Option<&'static str> {
+        let is_rewired =
+            old.is_some() && arguments.iter().all(|name| ["forward_to", "output"].contains(name));
         let is_setting = !new.name.contains('.') || new.name.starts_with("import.");
 
         match new.role {
             _ if is_rewired || is_setting => None,
             Role::Monitors => Some("its targets and series are unknown, because monitors are not replayed"),
             Role::Limit => Some("the series that its budgets admit are unknown"),
-            Role::Other if self.running.equal_discovery(new).is_some() || !new.destinations.is_empty() => None,
-            Role::Other if new.name.starts_with("discovery.") => Some("the targets that it will discover are unknown"),
+            Role::Other if self.running.equal_discovery(new).is_some() || !new.destinations.is_empty() => {
+                None
+            }
+            Role::Other if new.name.starts_with("discovery.") => {
+                Some("the targets that it will discover are unknown")
+            }
             Role::Other if new.job == Some(JobKind::Logs) && old.is_none() => None,
             Role::Other => Some("its effect on the data is unknown, because it is not replayed"),
             _ => None,
@@ -186,7 +215,8 @@ pub fn is_affected(&self, id: &str) -> bool {
 fn keep_secret_destinations(new: &mut Component, old: Option<&Component>) -> bool {
     let masked = [header_tenant(MASK), Tenant::Name(MASK.to_owned())];
     let same_origin = old.filter(|old| old.variables == new.variables && old.inputs == new.inputs);
-    let has_masked_address = |component: &Component| component.destinations.iter().any(|to| to.address.contains(MASK));
+    let has_masked_address =
+        |component: &Component| component.destinations.iter().any(|to| to.address.contains(MASK));
 
     // A secret that moves into or out of the file can be the same.
     if let Some(old) = old.filter(|_| same_origin.is_none())
@@ -209,7 +239,9 @@ fn keep_secret_destinations(new: &mut Component, old: Option<&Component>) -> boo
 
 fn with_tenants_of(old: &Component, new: &[Destination]) -> Vec<Destination> {
     let mut destinations = old.destinations.clone();
-    for (destination, new) in destinations.iter_mut().zip(new).filter(|(_, new)| matches!(new.tenant, Some(Tenant::Header(_)))) {
+    for (destination, new) in
+        destinations.iter_mut().zip(new).filter(|(_, new)| matches!(new.tenant, Some(Tenant::Header(_))))
+    {
         destination.tenant.clone_from(&new.tenant);
     }
     destinations

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::Hasher as _;
 
 use component::{Receiver, RelabelRules, RuleBlock, Targets};
+use model::LabelsList;
 use model::flow::Samples;
 use model::logs::Logs;
 use model::profiles::Profiles;
 use model::relabel::Config;
-use model::LabelsList;
 use otlp::Otlp;
 use prometheus_components::{limit, operator, relabel, remote_write, scrape as scrape_component};
 use runtime::{Controller, EvaluatedBlock};
@@ -54,7 +54,10 @@ pub(crate) enum Role {
     Monitors,
     SeriesRules(Vec<Rule>),
     Limit,
-    Writer { external_labels: BTreeMap<String, String>, endpoints: Vec<Endpoint> },
+    Writer {
+        external_labels: BTreeMap<String, String>,
+        endpoints: Vec<Endpoint>,
+    },
     Other,
 }
 
@@ -104,7 +107,8 @@ impl PartialEq for Rule {
 
 impl Rule {
     fn new(block: &RuleBlock, location: String) -> Self {
-        let RuleBlock { source_labels, separator, regex, modulus, target_label, replacement, action } = block.clone();
+        let RuleBlock { source_labels, separator, regex, modulus, target_label, replacement, action } =
+            block.clone();
         let mask = |text: String, is_secret: bool| match is_secret || syntax::is_known_secret(&text) {
             true => MASK.to_owned(),
             false => syntax::mask_passwords(&text).into_owned(),
@@ -126,8 +130,17 @@ impl Rule {
     }
 
     pub fn config(&self) -> Config {
-        let Self { source_labels, separator, regex, modulus, target_label, replacement, action, .. } = self.clone();
-        Config { source_labels, separator, regex, modulus, target_label, replacement, action: action.parse().unwrap_or_default() }
+        let Self { source_labels, separator, regex, modulus, target_label, replacement, action, .. } =
+            self.clone();
+        Config {
+            source_labels,
+            separator,
+            regex,
+            modulus,
+            target_label,
+            replacement,
+            action: action.parse().unwrap_or_default(),
+        }
     }
 
     pub fn cause(&self) -> Cause {
@@ -166,7 +179,9 @@ impl Component {
     /// Returns its lists of rules.
     pub(super) fn rule_lists(&self) -> Vec<&[Rule]> {
         match &self.role {
-            Role::TargetRules(rules) | Role::SeriesRules(rules) | Role::Scrape(ScrapeJob { rules, .. }) => vec![rules],
+            Role::TargetRules(rules) | Role::SeriesRules(rules) | Role::Scrape(ScrapeJob { rules, .. }) => {
+                vec![rules]
+            }
             Role::Writer { endpoints, .. } => endpoints.iter().map(|endpoint| &endpoint.rules[..]).collect(),
             Role::Monitors | Role::Limit | Role::Other => Vec::new(),
         }
@@ -234,8 +249,12 @@ fn role(block: &EvaluatedBlock, controller: &Controller) -> Option<Role> {
                 drops_label: tenant.drop_label,
             }),
         };
-        let labels = arguments.external_labels.iter().map(|(name, value)| (name.clone(), masked_text(name, value)));
-        Some(Role::Writer { external_labels: labels.collect(), endpoints: arguments.endpoint.iter().enumerate().map(endpoint).collect() })
+        let labels =
+            arguments.external_labels.iter().map(|(name, value)| (name.clone(), masked_text(name, value)));
+        Some(Role::Writer {
+            external_labels: labels.collect(),
+            endpoints: arguments.endpoint.iter().enumerate().map(endpoint).collect(),
+        })
     } else if typed_arguments::<operator::Arguments>(block).is_some() {
         Some(Role::Monitors)
     } else {
@@ -268,7 +287,8 @@ fn hash_statement(statement: &Statement, hasher: &mut Xxh3Default) {
             hasher.update(receiver_owners(value).join(",").as_bytes());
             for config in value.downcast::<RelabelRules>().iter().flat_map(|rules| rules.0.configs()) {
                 let is_secret = syntax::is_secret_replacement(&config.target_label, &config.replacement);
-                let replacement = if is_secret { MASK.to_owned() } else { masked_text("", &config.replacement) };
+                let replacement =
+                    if is_secret { MASK.to_owned() } else { masked_text("", &config.replacement) };
                 let config = Config { regex: masked_text("", &config.regex), replacement, ..config.clone() };
                 hasher.update(format!("{config:?}").as_bytes());
             }
@@ -286,7 +306,11 @@ fn receivers(block: &EvaluatedBlock) -> BTreeSet<String> {
     let owners: BTreeSet<String> = owners.collect();
 
     // A component that is not evaluated exports a receiver without an owner.
-    if block.arguments.is_none() || owners.contains("") { block.receivers.iter().cloned().collect() } else { owners }
+    if block.arguments.is_none() || owners.contains("") {
+        block.receivers.iter().cloned().collect()
+    } else {
+        owners
+    }
 }
 
 fn receiver_owners(value: &Value) -> Vec<String> {
@@ -341,5 +365,5 @@ fn tenant(endpoint: &[Statement]) -> Option<Tenant> {
 
 pub(super) fn header_tenant(value: &str) -> Tenant {
     let value = if value.contains(MASK) { MASK } else { value };
-Tenant::Header(xxh3_64(value.as_bytes()) as u16)
+    Tenant::Header(xxh3_64(value.as_bytes()) as u16)
 }

@@ -132,14 +132,21 @@ fn page(api: &Api, request: &SeriesRequest) -> SeriesPage {
     pools.sort_by(|first, second| first.pool.cmp(&second.pool));
 
     for pool in pools.iter().filter(|pool| pool.pool >= start.pool) {
-        let Some(job) = request.jobs.iter().find(|job| is_first_replica_of(&pool.pool, job)) else { continue };
+        let Some(job) = request.jobs.iter().find(|job| is_first_replica_of(&pool.pool, job)) else {
+            continue;
+        };
 
         let position = |target: &Target| (target.key, target.slot_target());
-        let mut targets: Vec<_> = pool.targets.iter().filter(|target| pool.pool != start.pool || position(target) >= start.target).collect();
+        let mut targets: Vec<_> = pool
+            .targets
+            .iter()
+            .filter(|target| pool.pool != start.pool || position(target) >= start.target)
+            .collect();
         targets.sort_by_key(|target| position(target));
 
         for target in targets {
-            let skipped = if pool.pool == start.pool && position(target) == start.target { start.row } else { 0 };
+            let skipped =
+                if pool.pool == start.pool && position(target) == start.target { start.row } else { 0 };
             let Some(series) = read_target(job, target, skipped, &mut bytes) else { continue };
 
             let row = skipped + series.series.len();
@@ -158,7 +165,8 @@ fn page(api: &Api, request: &SeriesRequest) -> SeriesPage {
 fn read_target(job: &str, target: &Target, skipped: usize, bytes: &mut usize) -> Option<TargetSeries> {
     let status = target.status();
     let inventory = status.inventory.as_deref().filter(|_| status.owned)?;
-    let size = |delta: &Delta| STRING_BYTES + delta.iter().map(|text| STRING_BYTES + text.len()).sum::<usize>();
+    let size =
+        |delta: &Delta| STRING_BYTES + delta.iter().map(|text| STRING_BYTES + text.len()).sum::<usize>();
 
     let exposed = inventory.exposed_len();
     let mut result = TargetSeries {

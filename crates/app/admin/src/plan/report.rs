@@ -36,7 +36,11 @@ impl Plan {
     pub fn outcome(&self) -> Outcome {
         if self.jobs.values().any(|job| job.loses_all_targets) {
             Outcome::JobLosesAllTargets
-        } else if self.components.is_empty() && self.jobs.is_empty() && self.destinations.is_empty() && self.unknown.is_empty() {
+        } else if self.components.is_empty()
+            && self.jobs.is_empty()
+            && self.destinations.is_empty()
+            && self.unknown.is_empty()
+        {
             Outcome::Unchanged
         } else {
             Outcome::Changed

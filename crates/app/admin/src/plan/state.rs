@@ -15,8 +15,8 @@ use syntax::{Statement, Value};
 
 use super::deltas::{self, Delta};
 use super::outline::{Component, Role};
-use super::values::{self, Export};
 use super::targets;
+use super::values::{self, Export};
 use crate::{Api, error_response, not_ready_reason, response_stream};
 
 /// The number of label sets in a line, which is all that a node holds in memory.
@@ -54,7 +54,11 @@ struct Outline {
 /// Handles the route.
 pub(crate) async fn get(State(api): State<Api>) -> Response {
     if let Some(reason) = not_ready_reason(&api) {
-        return error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &format!("{} is not ready: {reason}", api.name));
+        return error_response(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            &format!("{} is not ready: {reason}", api.name),
+        );
     }
 
     let runtime = api.data_runtime.clone();
@@ -76,13 +80,16 @@ fn write_state(api: &Api, out: &mut dyn Write) -> io::Result<()> {
         batches(list.iter()).try_for_each(|deltas| write(Line::List(index, deltas::mask_by_name(deltas))))?;
     }
     for (block, _) in blocks.iter().zip(&components).filter(|(_, component)| component.job.is_some()) {
-        batches(targets::of_job(block)).try_for_each(|deltas| write(Line::Targets(block.id.clone(), deltas)))?;
+        batches(targets::of_job(block))
+            .try_for_each(|deltas| write(Line::Targets(block.id.clone(), deltas)))?;
     }
     write(Line::End)
 }
 
 fn batches(mut sets: impl Iterator<Item = Labels>) -> impl Iterator<Item = Vec<Delta>> {
-    std::iter::from_fn(move || Some(deltas::encode(sets.by_ref().take(SETS_PER_LINE))).filter(|batch| !batch.is_empty()))
+    std::iter::from_fn(move || {
+        Some(deltas::encode(sets.by_ref().take(SETS_PER_LINE))).filter(|batch| !batch.is_empty())
+    })
 }
 
 /// Returns a state in which the targets of each job result from the exports of the discoveries. Otherwise a
@@ -92,7 +99,8 @@ async fn converged_blocks(controller: &Controller) -> Option<Vec<EvaluatedBlock>
     let is_current = |block: &EvaluatedBlock| {
         let address = |arguments: &Arc<dyn component::ErasedArguments>| Arc::as_ptr(arguments).cast::<()>();
         let Some(arguments) = controller.arguments(&block.id) else { return true };
-        block.arguments.as_ref().map(address) == Some(address(&arguments)) && (block.name == "foreach" || controller.exports(&block.id) == block.exports)
+        block.arguments.as_ref().map(address) == Some(address(&arguments))
+            && (block.name == "foreach" || controller.exports(&block.id) == block.exports)
     };
 
     while Instant::now() < deadline {
@@ -108,7 +116,8 @@ async fn converged_blocks(controller: &Controller) -> Option<Vec<EvaluatedBlock>
 }
 
 fn outline(api: &Api, blocks: &[EvaluatedBlock]) -> (Outline, Vec<LabelsList>) {
-    let peers = api.cluster.as_ref().map(|cluster| cluster.peers().iter().map(|peer| peer.name.clone()).collect());
+    let peers =
+        api.cluster.as_ref().map(|cluster| cluster.peers().iter().map(|peer| peer.name.clone()).collect());
     let mut outline = Outline {
         nodes: peers.unwrap_or_else(|| vec![api.name.to_string()]),
         hostname: platform::host::name().unwrap_or_default(),
@@ -124,7 +133,11 @@ fn outline(api: &Api, blocks: &[EvaluatedBlock]) -> (Outline, Vec<LabelsList>) {
             outline.monitored_targets.insert(block.id.clone(), pools.map(|pool| pool.known.len()).sum());
         }
 
-        if let Some(exports) = block.exports.as_ref().filter(|_| !matches!(component.role, Role::TargetRules(_)) && block.name != "foreach") {
+        if let Some(exports) = block
+            .exports
+            .as_ref()
+            .filter(|_| !matches!(component.role, Role::TargetRules(_)) && block.name != "foreach")
+        {
             let redacted = block.redacted_exports.iter().filter_map(|statement| match statement {
                 Statement::Attribute { name, value } => Some((name.as_str(), value.clone())),
                 Statement::Block { .. } => None,
@@ -166,11 +179,18 @@ impl RunningState {
 
     /// Returns a running discovery with the same arguments, preferably the one with the same ID.
     pub(super) fn equal_discovery(&self, new: &Component) -> Option<&Component> {
-        if !new.name.starts_with("discovery.") || new.role != Role::Other || new.job.is_some() || new.settings.is_none() {
+        if !new.name.starts_with("discovery.")
+            || new.role != Role::Other
+            || new.job.is_some()
+            || new.settings.is_none()
+        {
             return None;
         }
 
-        let is_equal = |old: &&Component| old.name == new.name && (old.settings == new.settings || old.id == new.id && old.source == new.source);
+        let is_equal = |old: &&Component| {
+            old.name == new.name
+                && (old.settings == new.settings || old.id == new.id && old.source == new.source)
+        };
         self.components.iter().filter(is_equal).max_by_key(|old| old.id == new.id)
     }
 }
@@ -199,11 +219,19 @@ impl StateReader {
                 continue;
             }
 
-            match serde_json::from_slice(&self.partial_line).map_err(|_| "--server sent an unexpected response")? {
+            match serde_json::from_slice(&self.partial_line)
+                .map_err(|_| "--server sent an unexpected response")?
+            {
                 Line::Outline(outline) => self.outline = *outline,
-                Line::List(index, deltas) => self.lists.entry(index).or_default().extend(deltas::decode(&deltas)),
-                Line::Targets(id, deltas) => self.targets.entry(id).or_default().extend(deltas::decode(&deltas)),
-                Line::Unconverged => return Err("the node's targets change faster than it applies them; retry".to_owned()),
+                Line::List(index, deltas) => {
+                    self.lists.entry(index).or_default().extend(deltas::decode(&deltas))
+                }
+                Line::Targets(id, deltas) => {
+                    self.targets.entry(id).or_default().extend(deltas::decode(&deltas))
+                }
+                Line::Unconverged => {
+                    return Err("the node's targets change faster than it applies them; retry".to_owned());
+                }
                 Line::End => self.is_complete = true,
             }
             self.partial_line.clear();
@@ -215,7 +243,8 @@ impl StateReader {
     #[must_use]
     pub fn finish(self) -> Option<RunningState> {
         let Outline { nodes, hostname, variables, components, exports, monitored_targets } = self.outline;
-        let lists: HashMap<usize, LabelsList> = self.lists.into_iter().map(|(index, sets)| (index, sets.into_iter().collect())).collect();
+        let lists: HashMap<usize, LabelsList> =
+            self.lists.into_iter().map(|(index, sets)| (index, sets.into_iter().collect())).collect();
 
         self.is_complete.then(|| RunningState {
             nodes,

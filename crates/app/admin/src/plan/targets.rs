@@ -40,19 +40,22 @@ pub(super) fn describe_scraped(target: &Target) -> Labels {
 }
 
 fn describe(name: &str, labels: &Labels) -> Labels {
-    let public = labels.iter().filter(|(name, _)| !name.starts_with("__") || DESCRIBED_INTERNAL_LABELS.contains(name));
+    let public =
+        labels.iter().filter(|(name, _)| !name.starts_with("__") || DESCRIBED_INTERNAL_LABELS.contains(name));
     public.chain([(NAME, name)]).map(|(name, value)| (name, redact(name, value).into_owned())).collect()
 }
 
 /// Returns the name of a target that is not scraped.
 pub(super) fn name_of(labels: &LabelsBuilder) -> String {
-    let values = |names: &&[&str]| names.iter().filter_map(|name| labels.get(name)).collect::<Vec<_>>().join("/");
+    let values =
+        |names: &&[&str]| names.iter().filter_map(|name| labels.get(name)).collect::<Vec<_>>().join("/");
     NAMING_LABELS.iter().map(values).find(|name| !name.is_empty()).unwrap_or_else(|| "target".to_owned())
 }
 
 /// Describes the valid targets of a job. It can repeat some.
 pub(super) fn of_job(block: &EvaluatedBlock) -> impl Iterator<Item = Labels> {
-    let config = typed_arguments::<Arguments>(block).and_then(|arguments| arguments.target_config(&block.id).ok());
+    let config =
+        typed_arguments::<Arguments>(block).and_then(|arguments| arguments.target_config(&block.id).ok());
     let members: Vec<_> = targets_argument(block).iter().flat_map(|list| list.members().cloned()).collect();
 
     members.into_iter().filter_map(move |member| {
@@ -84,7 +87,10 @@ pub(super) struct JobTargets<'a> {
 
 impl JobTargets<'_> {
     pub fn is_unchanged(&self) -> bool {
-        self.added.is_empty() && self.removed.is_empty() && self.relabeled.is_empty() && self.old.is_some() == self.new.is_some()
+        self.added.is_empty()
+            && self.removed.is_empty()
+            && self.relabeled.is_empty()
+            && self.old.is_some() == self.new.is_some()
     }
 
     /// The job that the plan lists.
@@ -127,7 +133,11 @@ impl JobTargets<'_> {
 }
 
 /// Adds the changed targets to the plan, and returns the jobs whose targets are known.
-pub(super) fn compare<'a>(impact: &'a Impact<'_>, max_examples: usize, plan: &mut Plan) -> Vec<JobTargets<'a>> {
+pub(super) fn compare<'a>(
+    impact: &'a Impact<'_>,
+    max_examples: usize,
+    plan: &mut Plan,
+) -> Vec<JobTargets<'a>> {
     let mut jobs = Vec::new();
 
     for (old, new) in pair_jobs(impact) {
@@ -146,7 +156,8 @@ fn pair_jobs<'a>(impact: &'a Impact<'_>) -> Vec<(Option<&'a Component>, Option<&
         Role::Scrape(job) => Some(&job.job_name),
         _ => None,
     };
-    let mut removed: Vec<_> = impact.old.values().filter(|old| old.job.is_some() && impact.is_removed(&old.id)).collect();
+    let mut removed: Vec<_> =
+        impact.old.values().filter(|old| old.job.is_some() && impact.is_removed(&old.id)).collect();
 
     let mut pairs = Vec::new();
     for new in impact.new.values() {
@@ -156,7 +167,8 @@ fn pair_jobs<'a>(impact: &'a Impact<'_>) -> Vec<(Option<&'a Component>, Option<&
         }
 
         let old = same_id.or_else(|| {
-            let position = removed.iter().position(|old| job_name(new).is_some() && job_name(old) == job_name(new))?;
+            let position =
+                removed.iter().position(|old| job_name(new).is_some() && job_name(old) == job_name(new))?;
             Some(removed.remove(position))
         });
         pairs.push((old, Some(new)));
@@ -167,9 +179,16 @@ fn pair_jobs<'a>(impact: &'a Impact<'_>) -> Vec<(Option<&'a Component>, Option<&
 }
 
 /// Returns `None` if the new targets are unknown.
-fn compare_job<'a>(impact: &Impact<'_>, old: Option<&'a Component>, new: Option<&'a Component>, plan: &mut Plan) -> Option<JobTargets<'a>> {
-    let before: HashSet<&Labels> = old.and_then(|old| impact.running.targets.get(&old.id)).into_iter().flatten().collect();
-    let monitored = old.and_then(|old| impact.running.monitored_targets.get(&old.id)).copied().unwrap_or_default();
+fn compare_job<'a>(
+    impact: &Impact<'_>,
+    old: Option<&'a Component>,
+    new: Option<&'a Component>,
+    plan: &mut Plan,
+) -> Option<JobTargets<'a>> {
+    let before: HashSet<&Labels> =
+        old.and_then(|old| impact.running.targets.get(&old.id)).into_iter().flatten().collect();
+    let monitored =
+        old.and_then(|old| impact.running.monitored_targets.get(&old.id)).copied().unwrap_or_default();
     let mut job = JobTargets { old, new, monitored, ..JobTargets::default() };
 
     let after: HashSet<Labels> = match new {
@@ -189,8 +208,10 @@ fn compare_job<'a>(impact: &Impact<'_>, old: Option<&'a Component>, new: Option<
     job.removed.sort();
 
     // The label of a running target has the real value, unless that resembles a token.
-    if let Some(new) = new.filter(|_| !masked_labels(job.added.iter()).is_subset(&masked_labels(before.iter().copied()))) {
-plan.add_unknown(&new.id, "its targets are unknown, because a label depends on a secret");
+    if let Some(new) =
+        new.filter(|_| !masked_labels(job.added.iter()).is_subset(&masked_labels(before.iter().copied())))
+    {
+        plan.add_unknown(&new.id, "its targets are unknown, because a label depends on a secret");
         return None;
     }
 
@@ -202,7 +223,7 @@ plan.add_unknown(&new.id, "its targets are unknown, because a label depends on a
 }
 
 fn masked_labels<'a>(targets: impl Iterator<Item = &'a Labels>) -> BTreeSet<&'a str> {
-targets.flat_map(Labels::iter).filter(|(_, value)| value.contains(MASK)).map(|(name, _)| name).collect()
+    targets.flat_map(Labels::iter).filter(|(_, value)| value.contains(MASK)).map(|(name, _)| name).collect()
 }
 
 fn report(impact: &Impact<'_>, job: &JobTargets<'_>, max_examples: usize) -> JobChange {
@@ -211,8 +232,12 @@ fn report(impact: &Impact<'_>, job: &JobTargets<'_>, max_examples: usize) -> Job
     let causes = TargetCauses::find(impact, job, listed.chain(relabeled.clone().map(|(_, new)| new)));
 
     let explained = |target: &Labels| Example { cause: causes.of(target), ..example(target.iter(), NAME) };
-    let changes = |targets: &[Labels]| Changes { count: targets.len(), examples: targets.iter().take(max_examples).map(explained).collect() };
-    let relabeled = relabeled.map(|(old, new)| Example { previous: Some(Box::new(example(old.iter(), NAME))), ..explained(new) });
+    let changes = |targets: &[Labels]| Changes {
+        count: targets.len(),
+        examples: targets.iter().take(max_examples).map(explained).collect(),
+    };
+    let relabeled = relabeled
+        .map(|(old, new)| Example { previous: Some(Box::new(example(old.iter(), NAME))), ..explained(new) });
 
     let mut removed = changes(&job.removed);
     removed.count += if job.new.is_none() { job.monitored } else { 0 };
@@ -226,7 +251,10 @@ fn report(impact: &Impact<'_>, job: &JobTargets<'_>, max_examples: usize) -> Job
 
 /// Converts a label set whose label `name_label` names it.
 pub(super) fn example<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>, name_label: &str) -> Example {
-    let mut example = Example { labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(), ..Example::default() };
+    let mut example = Example {
+        labels: labels.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
+        ..Example::default()
+    };
     example.name = example.labels.remove(name_label).unwrap_or_default();
     example
 }

@@ -47,13 +47,13 @@ fn disclose(name: &str, value: &str, arguments: &[Statement]) -> Option<String> 
 /// Returns the values of all attributes, including those of nested blocks.
 pub(super) fn attributes(body: &[Statement]) -> Vec<&Value> {
     let mut values = Vec::new();
-for statement in body {
-match statement {
-Statement::Attribute { value, .. } => values.push(value),
-Statement::Block { body, .. } => values.extend(attributes(body)),
-}
-}
-values
+    for statement in body {
+        match statement {
+            Statement::Attribute { value, .. } => values.push(value),
+            Statement::Block { body, .. } => values.extend(attributes(body)),
+        }
+    }
+    values
 }
 
 fn contains_text(value: &Value, text: &str) -> bool {
@@ -61,8 +61,12 @@ fn contains_text(value: &Value, text: &str) -> bool {
         Value::String(string) => string.contains(text),
         Value::OptionalSecret(string) => string.as_plain().is_some_and(|string| string.contains(text)),
         Value::Number(_) | Value::Bool(_) => value.to_string() == text,
-        Value::Array(items) => items.stream(0).take(MAX_SEARCHED_ITEMS).any(|item| contains_text(&item, text)),
-        _ => value.to_object().is_some_and(|fields| fields.iter().any(|(_, field)| contains_text(field, text))),
+        Value::Array(items) => {
+            items.stream(0).take(MAX_SEARCHED_ITEMS).any(|item| contains_text(&item, text))
+        }
+        _ => {
+            value.to_object().is_some_and(|fields| fields.iter().any(|(_, field)| contains_text(field, text)))
+        }
     }
 }
 
@@ -86,20 +90,23 @@ impl Export {
             (Value::Object(fields), _) => {
                 let redacted_fields = redacted.to_object();
                 let fields = fields.iter().filter_map(|(name, field)| {
-                    let redacted = redacted_fields.as_ref().map_or(Some(redacted), |fields| fields.get(name))?;
+                    let redacted =
+                        redacted_fields.as_ref().map_or(Some(redacted), |fields| fields.get(name))?;
                     Some((name.to_string(), Self::new(field, redacted, lists)?))
                 });
                 Self::Object(fields.collect())
             }
             (_, Value::Secret(_)) => Self::Secret,
-            (_, Value::OptionalSecret(text)) => text.as_plain().map_or(Self::Secret, |text| Self::Content(text.into())),
+            (_, Value::OptionalSecret(text)) => {
+                text.as_plain().map_or(Self::Secret, |text| Self::Content(text.into()))
+            }
             (_, Value::Array(_)) => match Targets::from_value(value) {
-Ok(Targets(list)) => {
-lists.push(list);
-Self::Targets(lists.len() - 1)
-}
-Err(_) => Self::Json(to_json(redacted)?),
-},
+                Ok(Targets(list)) => {
+                    lists.push(list);
+                    Self::Targets(lists.len() - 1)
+                }
+                Err(_) => Self::Json(to_json(redacted)?),
+            },
             _ => Self::Json(to_json(redacted)?),
         })
     }
@@ -109,9 +116,9 @@ Err(_) => Self::Json(to_json(redacted)?),
             Self::Targets(index) => Targets(lists.get(index).cloned().unwrap_or_default()).to_value(),
             Self::Secret => Value::OptionalSecret(OptionalSecret::hidden(MASK)),
             Self::Content(text) => Value::OptionalSecret(OptionalSecret::plain(text.as_str())),
-            Self::Object(fields) => {
-                Value::object(fields.iter().map(|(name, field)| (name.as_str(), field.to_value(lists))).collect())
-            }
+            Self::Object(fields) => Value::object(
+                fields.iter().map(|(name, field)| (name.as_str(), field.to_value(lists))).collect(),
+            ),
             Self::Json(json) => syntax::json::from_json(json),
         }
     }

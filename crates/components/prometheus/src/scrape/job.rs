@@ -33,20 +33,26 @@ pub(super) fn config(
     rank: u32,
 ) -> Result<Config, BuildError> {
     let limits = setup.services().get::<ScrapeLimits>().map(|limits| *limits).unwrap_or_default();
-config_with_limits(arguments, setup.id(), limits, sharing, rank)
+    config_with_limits(arguments, setup.id(), limits, sharing, rank)
 }
 
 impl Arguments {
-/// Returns the configuration from which the first replica of the component `id` builds its targets.
-///
-/// # Errors
-/// The arguments are invalid.
-pub fn target_config(&self, id: &str) -> Result<Config, BuildError> {
-config_with_limits(self, id, ScrapeLimits::default(), None, 0)
-}
+    /// Returns the configuration from which the first replica of the component `id` builds its targets.
+    ///
+    /// # Errors
+    /// The arguments are invalid.
+    pub fn target_config(&self, id: &str) -> Result<Config, BuildError> {
+        config_with_limits(self, id, ScrapeLimits::default(), None, 0)
+    }
 }
 
-fn config_with_limits(arguments: &Arguments, id: &str, limits: ScrapeLimits, sharing: Option<Arc<Sharing>>, rank: u32) -> Result<Config, BuildError> {
+fn config_with_limits(
+    arguments: &Arguments,
+    id: &str,
+    limits: ScrapeLimits,
+    sharing: Option<Arc<Sharing>>,
+    rank: u32,
+) -> Result<Config, BuildError> {
     let protocols: Result<Vec<ScrapeProtocol>, _> =
         arguments.protocols().iter().map(|name| name.parse()).collect();
     let config = Config {

@@ -64,7 +64,8 @@ struct BlockReader<'a> {
 impl BlockReader<'_> {
     fn read(&self, node: &Node) -> EvaluatedBlock {
         let (arguments, exports) = (node.live.arguments(), node.live.exports());
-        let redact = |section, body: Option<_>| redact_body(self.graph, node, section, body.unwrap_or_default());
+        let redact =
+            |section, body: Option<_>| redact_body(self.graph, node, section, body.unwrap_or_default());
 
         let mut block = EvaluatedBlock {
             id: node.id.to_string(),
@@ -95,7 +96,9 @@ impl BlockReader<'_> {
 
             block.source += &self.text(&node.block);
             if matches!(node.kind, Kind::Argument) {
-                block.source.extend(node.module.instantiations().take(1).map(|(caller, _)| self.text(caller)));
+                block
+                    .source
+                    .extend(node.module.instantiations().take(1).map(|(caller, _)| self.text(caller)));
             }
             block.variables.extend(variables(graph, node));
 
@@ -108,7 +111,8 @@ impl BlockReader<'_> {
                 match to.kind {
                     Kind::Argument | Kind::Export => pending.push(to),
                     Kind::Component(_)
-                        if !to.provides_module_source() && classify_reference(to, reference).names_other_export =>
+                        if !to.provides_module_source()
+                            && classify_reference(to, reference).names_other_export =>
                     {
                         block.inputs.insert(to.id.to_string());
                     }
@@ -121,7 +125,10 @@ impl BlockReader<'_> {
     fn text(&self, block: &Block) -> String {
         let Some((text, masked)) = self.files.get(&**block.file()) else { return String::new() };
         let range = block.span().range();
-        syntax::with_fixed_masks(text.get(range.clone()).unwrap_or_default(), masked.get(range).unwrap_or_default())
+        syntax::with_fixed_masks(
+            text.get(range.clone()).unwrap_or_default(),
+            masked.get(range).unwrap_or_default(),
+        )
     }
 }
 

@@ -24,11 +24,19 @@ impl Gap {
     /// Completes the sentence "for 3 targets, …".
     pub fn description(self) -> &'static str {
         match self {
-            Self::Rewritten => "the series are unknown, because nodes know them only after metric_relabel_config",
-            Self::Filtered => "the series that metric_relabel_config drops now are unknown, and some may begin",
+            Self::Rewritten => {
+                "the series are unknown, because nodes know them only after metric_relabel_config"
+            }
+            Self::Filtered => {
+                "the series that metric_relabel_config drops now are unknown, and some may begin"
+            }
             Self::Partial => "the last scrape has failed or dropped samples, so more series may begin",
-            Self::HonoredLabels => "honor_labels is set, so a series that exposes a changed label itself does not change",
-            Self::Unlisted => "the series are unknown, because the node at --server has not discovered the target",
+            Self::HonoredLabels => {
+                "honor_labels is set, so a series that exposes a changed label itself does not change"
+            }
+            Self::Unlisted => {
+                "the series are unknown, because the node at --server has not discovered the target"
+            }
             Self::Unreported => "the series are unknown, because no node has reported a scrape",
         }
     }
@@ -57,23 +65,37 @@ impl Derivation {
             (Role::Scrape(old), Role::Scrape(new)) => Some((old.clone(), new.clone())),
             _ => None,
         };
-        let (old_rules, new_rules) = jobs.as_ref().map_or((&[][..], &[][..]), |(old, new)| (&old.rules, &new.rules));
+        let (old_rules, new_rules) =
+            jobs.as_ref().map_or((&[][..], &[][..]), |(old, new)| (&old.rules, &new.rules));
         let is_filter = |rule: &Rule| matches!(rule.config().action, Action::Keep | Action::Drop);
 
         Self {
-            rules: compile(new_rules, NameScheme::Legacy).into_iter().zip(new_rules.iter().map(Rule::cause)).collect(),
+            rules: compile(new_rules, NameScheme::Legacy)
+                .into_iter()
+                .zip(new_rules.iter().map(Rule::cause))
+                .collect(),
             extends_rules: new_rules.starts_with(old_rules),
             only_filters: old_rules.iter().all(is_filter),
             filtered_labels: old_rules.iter().flat_map(|rule| rule.config().source_labels).collect(),
-            limit_cause: Cause { location: new.location.clone(), text: format!("the scrape exceeds sample_limit of {}", new.id) },
+            limit_cause: Cause {
+                location: new.location.clone(),
+                text: format!("the scrape exceeds sample_limit of {}", new.id),
+            },
             jobs,
         }
     }
 
     /// Returns one result for each of `series`, and what they may lack. `labels` are those of the running and
     /// of the new target.
-    pub fn apply(&self, scraped: &TargetSeries, series: &[LabelsBuilder], [before, after]: [&Labels; 2]) -> Result<(Vec<Derived<'_>>, Option<Gap>), Gap> {
-        let Some((old, new)) = &self.jobs else { return Ok((series.iter().cloned().map(Ok).collect(), None)) };
+    pub fn apply(
+        &self,
+        scraped: &TargetSeries,
+        series: &[LabelsBuilder],
+        [before, after]: [&Labels; 2],
+    ) -> Result<(Vec<Derived<'_>>, Option<Gap>), Gap> {
+        let Some((old, new)) = &self.jobs else {
+            return Ok((series.iter().cloned().map(Ok).collect(), None));
+        };
         let is_relabeled = before != after || old.honors_labels != new.honors_labels;
         let continues_rules = self.extends_rules && !is_relabeled;
         if !continues_rules && !self.only_filters {
@@ -84,11 +106,16 @@ impl Derivation {
         let (exposed, generated) = series.split_at(scraped.exposed.min(series.len()));
         let derive = |series: &LabelsBuilder| {
             let mut labels = match is_relabeled {
-                true => scrape::series::with_target_labels(&exposed_labels(series, before, old.honors_labels), after, new.honors_labels),
+                true => scrape::series::with_target_labels(
+                    &exposed_labels(series, before, old.honors_labels),
+                    after,
+                    new.honors_labels,
+                ),
                 false => series.clone(),
             };
             let dropping = rules.iter().find(|(rule, _)| !rule.apply(&mut labels)).map(|(_, cause)| cause);
-            let nameless = || rules.last().filter(|_| labels.get(METRIC_NAME).is_none()).map(|(_, cause)| cause);
+            let nameless =
+                || rules.last().filter(|_| labels.get(METRIC_NAME).is_none()).map(|(_, cause)| cause);
             dropping.or_else(nameless).map_or(Ok(labels), Err)
         };
 
@@ -96,18 +123,22 @@ impl Derivation {
         if new.sample_limit > 0 && derived.iter().flatten().count() as u64 > new.sample_limit {
             derived.fill(Err(&self.limit_cause));
         }
-        derived.extend(generated.iter().map(|series| Ok(scrape::series::with_target_labels(&exposed_labels(series, before, false), after, false))));
+        derived.extend(generated.iter().map(|series| {
+            Ok(scrape::series::with_target_labels(&exposed_labels(series, before, false), after, false))
+        }));
 
         let reads_changed_label = self.filtered_labels.iter().any(|name| {
             let name = name.trim_start_matches("exported_");
-            before.get(name) != after.get(name) || old.honors_labels != new.honors_labels && before.get(name).is_some()
+            before.get(name) != after.get(name)
+                || old.honors_labels != new.honors_labels && before.get(name).is_some()
         });
         let gap = if scraped.is_filtered && (!self.extends_rules || reads_changed_label) {
             Some(Gap::Filtered)
         } else if scraped.is_partial && (old.rules != new.rules || old.sample_limit != new.sample_limit) {
             Some(Gap::Partial)
         } else {
-            let changes_label = !new.honors_labels || before.iter().any(|(name, value)| after.get(name) != Some(value));
+            let changes_label =
+                !new.honors_labels || before.iter().any(|(name, value)| after.get(name) != Some(value));
             (old.honors_labels && changes_label).then_some(Gap::HonoredLabels)
         };
         Ok((derived, gap))

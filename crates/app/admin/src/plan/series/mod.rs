@@ -17,7 +17,8 @@ use super::report::{Cause, JobChange, JobKind, Plan};
 use super::targets::{self, JobTargets};
 
 /// The arguments of `prometheus.scrape` that take effect through the URL and the labels of its targets.
-pub(super) const TARGET_ARGUMENTS: [&str; 6] = ["add_job_label", "clustering", "job_name", "metrics_path", "params", "scheme"];
+pub(super) const TARGET_ARGUMENTS: [&str; 6] =
+    ["add_job_label", "clustering", "job_name", "metrics_path", "params", "scheme"];
 /// Its arguments that do not determine which series there are.
 pub(super) const HARMLESS_ARGUMENTS: [&str; 7] = [
     "enable_compression",
@@ -73,30 +74,46 @@ pub struct SeriesComparison {
     jobs: Vec<Job>,
     /// The indexes of the jobs by their running ID.
     running_jobs: HashMap<String, usize>,
-/// The running IDs of the jobs whose series are requested.
-needed_jobs: BTreeSet<String>,
+    /// The running IDs of the jobs whose series are requested.
+    needed_jobs: BTreeSet<String>,
     max_examples: usize,
 }
 
 impl SeriesComparison {
-    pub(super) fn new(impact: &Impact<'_>, targets: &[JobTargets<'_>], max_examples: usize, plan: &mut Plan) -> Self {
-        let scraped = targets.iter().filter(|job| job.component().is_some_and(|job| job.job == Some(JobKind::Metrics)));
-        let (targets, mut jobs): (Vec<_>, Vec<_>) = scraped.filter_map(|targets| Some((targets, Job::new(impact, targets, plan)?))).unzip();
+    pub(super) fn new(
+        impact: &Impact<'_>,
+        targets: &[JobTargets<'_>],
+        max_examples: usize,
+        plan: &mut Plan,
+    ) -> Self {
+        let scraped =
+            targets.iter().filter(|job| job.component().is_some_and(|job| job.job == Some(JobKind::Metrics)));
+        let (targets, mut jobs): (Vec<_>, Vec<_>) =
+            scraped.filter_map(|targets| Some((targets, Job::new(impact, targets, plan)?))).unzip();
 
         for (index, (job, targets)) in jobs.iter_mut().zip(&targets).enumerate() {
             job.list_successors(index, targets, plan);
         }
         adopt_added_targets(impact, &mut jobs, &targets, plan);
 
-        let running_jobs = jobs.iter().enumerate().filter_map(|(index, job)| Some((job.old_id.clone()?, index))).collect();
+        let running_jobs =
+            jobs.iter().enumerate().filter_map(|(index, job)| Some((job.old_id.clone()?, index))).collect();
         let needed_jobs = needed_jobs(&jobs, &targets);
-Self { old: impact.old.clone(), new: impact.new.clone(), needed_jobs, jobs, running_jobs, max_examples }
+        Self {
+            old: impact.old.clone(),
+            new: impact.new.clone(),
+            needed_jobs,
+            jobs,
+            running_jobs,
+            max_examples,
+        }
     }
 
     /// Returns the request for the series that can change, if there are any.
     #[must_use]
     pub fn request(&self) -> Option<SeriesRequest> {
-        (!self.needed_jobs.is_empty()).then(|| SeriesRequest { jobs: self.needed_jobs.clone(), ..SeriesRequest::default() })
+        (!self.needed_jobs.is_empty())
+            .then(|| SeriesRequest { jobs: self.needed_jobs.clone(), ..SeriesRequest::default() })
     }
 }
 
@@ -110,8 +127,10 @@ impl Job {
 
         let doubt = new_path.iter().find_map(|component| impact.doubt(&component.id)).map(str::to_owned);
         let secret_rule = || {
-            let mut all = old_path.iter().chain(&new_path).filter(|_| changes_path || !targets.is_unchanged());
-            all.find(|component| component.has_secret_rule()).map(|component| format!("a rule of {} compares with a secret", component.id))
+            let mut all =
+                old_path.iter().chain(&new_path).filter(|_| changes_path || !targets.is_unchanged());
+            all.find(|component| component.has_secret_rule())
+                .map(|component| format!("a rule of {} compares with a secret", component.id))
         };
         let settings = || {
             let names = unreplayed_changes(targets.old?, targets.new?);
@@ -123,7 +142,8 @@ impl Job {
         }
 
         let summary = targets.summary();
-        let examples = plan.jobs.get(&id).into_iter().flat_map(|job| [&job.removed, &job.relabeled, &job.added]);
+        let examples =
+            plan.jobs.get(&id).into_iter().flat_map(|job| [&job.removed, &job.relabeled, &job.added]);
         Some(Self {
             old_id: targets.old.map(|old| old.id.clone()),
             changes_path,
@@ -134,9 +154,15 @@ impl Job {
                 _ => Fate::Ends,
             },
             unknown: BTreeSet::new(),
-            target_cause: examples.flat_map(|changes| &changes.examples).find_map(|example| example.cause.clone()),
+            target_cause: examples
+                .flat_map(|changes| &changes.examples)
+                .find_map(|example| example.cause.clone()),
             path_cause: targets.new.and_then(|new| causes::of_path(impact, new)),
-            limit: old_path.iter().chain(&new_path).find(|component| component.role == Role::Limit).map(|limit| limit.id.clone()),
+            limit: old_path
+                .iter()
+                .chain(&new_path)
+                .find(|component| component.role == Role::Limit)
+                .map(|limit| limit.id.clone()),
             summary,
             id,
         })
@@ -155,28 +181,32 @@ impl Job {
             }
         }
         if !self.unknown.is_empty() {
-            plan.add_unknown(&self.id, format!("the series of {} with a new URL are unknown", count_targets(self.unknown.len())));
+            plan.add_unknown(
+                &self.id,
+                format!("the series of {} with a new URL are unknown", count_targets(self.unknown.len())),
+            );
         }
     }
-
-    }
+}
 
 /// Returns the jobs that change, and those that scrape the same URLs. Their other targets can send the same
 /// series as a changed one.
 fn needed_jobs(jobs: &[Job], targets: &[&JobTargets<'_>]) -> BTreeSet<String> {
-let changes = |index: usize| {
-let job = &jobs[index];
-job.changes_path || !targets[index].is_unchanged() || job.successors.values().any(|successors| !remains(successors, index))
-};
-let urls = |index: usize| {
-let JobTargets { kept, removed, relabeled, .. } = targets[index];
-kept.iter().chain(removed).chain(relabeled.iter().map(|(old, _)| old)).map(targets::name)
-};
+    let changes = |index: usize| {
+        let job = &jobs[index];
+        job.changes_path
+            || !targets[index].is_unchanged()
+            || job.successors.values().any(|successors| !remains(successors, index))
+    };
+    let urls = |index: usize| {
+        let JobTargets { kept, removed, relabeled, .. } = targets[index];
+        kept.iter().chain(removed).chain(relabeled.iter().map(|(old, _)| old)).map(targets::name)
+    };
 
-let (changed, others): (Vec<usize>, Vec<usize>) = (0..jobs.len()).partition(|index| changes(*index));
-let changed_urls: HashSet<&str> = changed.iter().flat_map(|index| urls(*index)).collect();
-let overlapping = others.into_iter().filter(|index| urls(*index).any(|url| changed_urls.contains(url)));
-overlapping.chain(changed.iter().copied()).filter_map(|index| jobs[index].old_id.clone()).collect()
+    let (changed, others): (Vec<usize>, Vec<usize>) = (0..jobs.len()).partition(|index| changes(*index));
+    let changed_urls: HashSet<&str> = changed.iter().flat_map(|index| urls(*index)).collect();
+    let overlapping = others.into_iter().filter(|index| urls(*index).any(|url| changed_urls.contains(url)));
+    overlapping.chain(changed.iter().copied()).filter_map(|index| jobs[index].old_id.clone()).collect()
 }
 
 /// Whether a target remains in the job with this index, and only there.
@@ -200,17 +230,31 @@ fn adopt_added_targets(impact: &Impact<'_>, jobs: &mut [Job], targets: &[&JobTar
     for (index, job) in targets.iter().enumerate() {
         let mut unknown = 0;
         for added in &job.added {
-            let is_similar = |source: usize| targets[source].old.zip(job.new).is_some_and(|(old, new)| unreplayed_changes(old, new).is_empty());
-            let mut sources = running.get(targets::name(added)).into_iter().flatten().filter(|(source, _)| is_similar(*source));
-            let source = sources.find(|(source, target)| jobs[*source].successors.contains_key(&target.stable_hash()));
+            let is_similar = |source: usize| {
+                targets[source]
+                    .old
+                    .zip(job.new)
+                    .is_some_and(|(old, new)| unreplayed_changes(old, new).is_empty())
+            };
+            let mut sources = running
+                .get(targets::name(added))
+                .into_iter()
+                .flatten()
+                .filter(|(source, _)| is_similar(*source));
+            let source =
+                sources.find(|(source, target)| jobs[*source].successors.contains_key(&target.stable_hash()));
 
-            match source.and_then(|(source, target)| jobs[*source].successors.get_mut(&target.stable_hash())) {
+            match source.and_then(|(source, target)| jobs[*source].successors.get_mut(&target.stable_hash()))
+            {
                 Some(successors) => successors.push(Successor { job: index, target: Some(added.clone()) }),
                 None => unknown += 1,
             }
         }
         if unknown > 0 {
-            plan.add_unknown(&jobs[index].id, format!("the series of {} that no job scrapes yet are unknown", count_targets(unknown)));
+            plan.add_unknown(
+                &jobs[index].id,
+                format!("the series of {} that no job scrapes yet are unknown", count_targets(unknown)),
+            );
         }
     }
 }

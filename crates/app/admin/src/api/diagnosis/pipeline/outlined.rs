@@ -42,15 +42,24 @@ impl OutlinedPipeline {
     }
 
     /// Returns the labels with which a series ends on each path.
-    pub fn follow(&mut self, entry: OperationId, series: SeriesRef<'_>) -> impl Iterator<Item = (&PathEnd, LabelsBuilder)> {
+    pub fn follow(
+        &mut self,
+        entry: OperationId,
+        series: SeriesRef<'_>,
+    ) -> impl Iterator<Item = (&PathEnd, LabelsBuilder)> {
         // Series with equal labels need not be found, and all of them would not fit into memory.
         self.pipeline.origins.clear();
         let arrivals = self.pipeline.follow(&[entry], series);
         arrivals.into_iter().map(|arrival| (&self.ends[arrival.step.0], arrival.series.labels))
     }
 
-    fn add_component(&mut self, components: &BTreeMap<String, Component>, component: &Component) -> Vec<OperationId> {
-        let mut receivers = || component.receivers.iter().map(|id| self.entry(components, id)).collect::<Vec<_>>();
+    fn add_component(
+        &mut self,
+        components: &BTreeMap<String, Component>,
+        component: &Component,
+    ) -> Vec<OperationId> {
+        let mut receivers =
+            || component.receivers.iter().map(|id| self.entry(components, id)).collect::<Vec<_>>();
 
         match &component.role {
             Role::Scrape(_) | Role::Monitors | Role::Limit => receivers(),
@@ -67,13 +76,17 @@ impl OutlinedPipeline {
                 vec![self.add(Action::AddMissingLabels(external_labels.clone()), next)]
             }
             Role::TargetRules(_) | Role::Other => {
-                vec![self.add_end(PathEnd::Sent(Destination { address: component.id.clone(), tenant: None }, None))]
+                vec![self.add_end(PathEnd::Sent(
+                    Destination { address: component.id.clone(), tenant: None },
+                    None,
+                ))]
             }
         }
     }
 
     fn add_rules(&mut self, rules: &[Rule], names: NameScheme, next: Vec<OperationId>) -> Vec<OperationId> {
-        let ends: Vec<StepId> = rules.iter().map(|rule| self.add_step(PathEnd::Dropped(rule.cause()))).collect();
+        let ends: Vec<StepId> =
+            rules.iter().map(|rule| self.add_step(PathEnd::Dropped(rule.cause()))).collect();
         let Some(&collision) = ends.first() else { return next };
 
         let rules = RuleChain::new(rules.iter().map(Rule::config), names);
