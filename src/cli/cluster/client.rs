@@ -270,8 +270,10 @@ impl ClientArgs {
             return Err(NotFound(message.unwrap_or_else(|| not_a_collector(path).to_string())).into());
         }
 
-        match message {
-            Some(message) => bail!("{message}"),
+        let is_denied = [http::StatusCode::UNAUTHORIZED, http::StatusCode::FORBIDDEN].contains(&status);
+match message {
+Some(message) if is_denied => Err(Denied(message).into()),
+Some(message) => bail!("{message}"),
             None => Err(denial(status, &String::from_utf8_lossy(&body))
                 .unwrap_or_else(|| anyhow!("--server responded with {status} for {path}"))),
         }

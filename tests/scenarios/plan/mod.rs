@@ -108,6 +108,23 @@ async fn secrets_and_variables_are_neither_changes_nor_printed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn writer_with_a_url_from_a_file_is_compared() {
+let mut installation = Installation::prepare().await;
+let file = installation.dir.path().join("url");
+std::fs::write(&file, installation.backends[0].0.url()).unwrap();
+let url = "local.file.url.content\nheaders = {\"X-Scope-OrgID\" = \"one\"}";
+let config = format!("local.file \"url\" {{ filename = {file:?} }}\n{}", CHART.replace("sys.env(\"REMOTE_WRITE_URL\")", url));
+let config = edits::adapt(&config, &installation.api.url());
+installation.start(&config, 1, &[]).await;
+installation.observe().await;
+
+assert_eq!(installation.plan(&config.replace(" {\n", " { // edited\n")).await.0, 0);
+
+let (code, text) = printed(installation.run_plan(&config.replace("\"one\"", "\"two\""), &[]).await);
+assert!(code == 3 && text.contains("50 begin, 50 end. Unknown: 0.") && !text.contains("two"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn new_variable_is_unknown_unless_it_is_passed_and_its_backend_is_not_contacted() {
     let (installation, config) = start(CHART).await;
     let backend = Server::start(|_| build_response(204, "")).await;
@@ -195,7 +212,7 @@ async fn target_with_more_series_than_a_page_is_counted_whole() {
     let target = Server::start(move |_| build_response(200, page.clone())).await;
     let sink = Server::start(|_| build_response(204, "")).await;
     let config = format!(
-        "prometheus.scrape \"large\" {{\ntargets = [{{__address__ = \"{}\"}}]\nscrape_interval = \"10s\"\n\
+        "prometheus.scrape \"large\" {{\ntargets = [{{__address__ = \"{}\"}}]\nscrape_interval = \"5s\"\nscrape_timeout = \"5s\"\n\
          forward_to = [prometheus.remote_write.out.receiver]\n}}\n\
          prometheus.remote_write \"out\" {{\nendpoint {{\nurl = \"{}\"\n}}\n}}\n",
         target.address(),
@@ -203,7 +220,8 @@ async fn target_with_more_series_than_a_page_is_counted_whole() {
     );
     let mut installation = Installation::prepare().await;
     installation.start(&config, 2, &[]).await;
-    wait_until("series arrive", TIMEOUT, || async { !sink.take().is_empty() }).await;
+    // The target can move to the second node, which knows its series only after a scrape.
+installation.observe().await;
 
     let (code, text) = printed(
         installation
@@ -234,7 +252,7 @@ async fn exit_code_tells_why_there_is_no_plan() {
 
     for (config, flag, expected_code, expected_text) in [
         (config, key_flag.as_str(), 0, "No changes."),
-        (config, "--examples=1", 6, "requires valid credentials"),
+        (config, "--examples=1", 6, "Valid credentials are required"),
         (config, "--cluster.key-file=missing", 1, "missing"),
         (config, &older, 5, "does not support plans"),
         (config, &other, 5, "unexpected response"),

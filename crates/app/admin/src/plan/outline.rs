@@ -196,7 +196,9 @@ impl Component {
     pub(super) fn changed_settings<'a>(&'a self, other: &'a Self) -> BTreeSet<&'a str> {
         let value = |component: &Self, name: &str| component.settings.as_ref()?.get(name).copied();
         let names = self.settings.iter().chain(&other.settings).flat_map(BTreeMap::keys);
-        names.map(String::as_str).filter(|name| value(self, name) != value(other, name)).collect()
+        // The hash lacks the receiver of a component that could not be evaluated.
+let is_same = |name: &str| value(self, name) == value(other, name) || name == "forward_to" && self.receivers == other.receivers;
+names.map(String::as_str).filter(|name| !is_same(name)).collect()
     }
 }
 
@@ -343,7 +345,8 @@ fn destinations(block: &EvaluatedBlock) -> Vec<Destination> {
     let destination = |(body, redacted): (Vec<Statement>, Vec<Statement>)| {
         let address = attribute(&redacted, "url").or_else(|| attribute(&redacted, "endpoint"));
         let address = address.and_then(Value::as_str).unwrap_or(MASK).to_owned();
-        Destination { address, tenant: tenant(&body) }
+        // An OTLP exporter has its `tenant` block beside the client.
+Destination { address, tenant: tenant(&block.redacted_arguments).or_else(|| tenant(&body)) }
     };
     endpoints(arguments.to_body()).zip(endpoints(block.redacted_arguments.clone())).map(destination).collect()
 }

@@ -126,6 +126,13 @@ fn outline(api: &Api, blocks: &[EvaluatedBlock]) -> (Outline, Vec<LabelsList>) {
     };
     let (pools, mut lists) = (api.targets.pools(), Vec::new());
 
+let mut arguments_by_input: HashMap<&str, Vec<&Value>> = HashMap::new();
+for block in blocks {
+for input in &block.inputs {
+arguments_by_input.entry(input.as_str()).or_default().extend(values::attributes(&block.redacted_arguments));
+}
+}
+
     for block in blocks {
         let component = Component::new(block, &api.controller);
         if component.role == Role::Monitors {
@@ -142,7 +149,8 @@ fn outline(api: &Api, blocks: &[EvaluatedBlock]) -> (Outline, Vec<LabelsList>) {
                 Statement::Attribute { name, value } => Some((name.as_str(), value.clone())),
                 Statement::Block { .. } => None,
             });
-            let exports = Export::new(exports, &Value::object(redacted.collect()), &mut lists);
+            let readers = arguments_by_input.get(block.id.as_str()).map_or(&[][..], Vec::as_slice);
+let exports = Export::new(exports, &Value::object(redacted.collect()), readers, &mut lists);
             outline.exports.extend(exports.map(|exports| (block.id.clone(), exports)));
         }
         outline.components.push(component);
