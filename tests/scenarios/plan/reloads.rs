@@ -1,5 +1,7 @@
 //! Makes seeded edits, and compares each plan with what the backends get after a real reload.
 
+use std::collections::BTreeMap;
+
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use rig::reference::{Destination, Role};
@@ -41,15 +43,23 @@ fn describe(example: &Value) -> String {
     format!("{} {}", example["name"].as_str().unwrap(), example["labels"])
 }
 
+/// By how much the number of jobs that have a target changes.
+type TargetChanges = BTreeMap<String, i32>;
+
+fn add(changes: &mut TargetChanges, targets: impl Iterator<Item = String>, change: i32) {
+    targets.for_each(|target| *changes.entry(target).or_default() += change);
+    changes.retain(|_, change| *change != 0);
+}
+
 /// Returns the predicted targets and series.
-fn predictions(plan: &Value) -> [Difference; 2] {
-    let [mut targets, mut series] = <[Difference; 2]>::default();
+fn predictions(plan: &Value) -> (TargetChanges, Difference) {
+    let (mut targets, mut series) = (TargetChanges::new(), Difference::default());
 
     for job in plan["jobs"].as_object().unwrap().values() {
         let relabeled = examples(&job["relabeled"]);
         let previous = relabeled.iter().map(|example| &example["previous"]);
-        targets.end.extend(examples(&job["removed"]).iter().chain(previous).map(describe));
-        targets.begin.extend(examples(&job["added"]).iter().chain(relabeled).map(describe));
+        add(&mut targets, examples(&job["removed"]).iter().chain(previous).map(describe), -1);
+        add(&mut targets, examples(&job["added"]).iter().chain(relabeled).map(describe), 1);
 
         for change in job["series"].as_array().unwrap() {
             let backend = change["destination"].as_str().unwrap().split('/').nth(2).unwrap();
@@ -63,11 +73,11 @@ fn predictions(plan: &Value) -> [Difference; 2] {
             series.begin.extend(examples(&change["begin"]).iter().map(describe));
         }
     }
-    [targets, series]
+    (targets, series)
 }
 
 /// Splits targets into their jobs and the rest.
-fn split_targets(targets: &Items) -> (Items, Items) {
+fn split_targets(targets: &Items) -> (Items, Vec<String>) {
     targets
         .iter()
         .map(|target| target.split_once(' ').unwrap())
@@ -79,14 +89,17 @@ fn split_targets(targets: &Items) -> (Items, Items) {
 fn verify(code: i32, plan: &Value, before: &(Items, Items), after: &(Items, Items)) -> Option<String> {
     let [(jobs_before, targets_before), (jobs_after, targets_after)] =
         [&before.0, &after.0].map(split_targets);
-    let [targets, series] = predictions(plan);
+    let (targets, series) = predictions(plan);
     let unknown = plan["unknown"].as_array().unwrap();
     let are_targets_unknown =
         unknown.iter().any(|unknown| unknown["reason"].as_str().unwrap().starts_with("its targets"));
 
-    // Several jobs can have the same target.
-    let targets = Difference { end: &targets.end - &targets.begin, begin: &targets.begin - &targets.end };
-    let observed_targets = Difference::between(&targets_before, &targets_after);
+    let mut observed_targets = TargetChanges::new();
+    add(&mut observed_targets, targets_before.into_iter(), -1);
+    add(&mut observed_targets, targets_after.into_iter(), 1);
+    let is_observed = |(target, change): (&String, &i32)| {
+        observed_targets.get(target).is_some_and(|observed| observed.signum() == change.signum())
+    };
     let observed_series = Difference::between(&before.1, &after.1);
 
     let jobs = plan["jobs"].as_object().unwrap();
@@ -95,7 +108,7 @@ fn verify(code: i32, plan: &Value, before: &(Items, Items), after: &(Items, Item
     let misses_emptied_job =
         !are_targets_unknown && !jobs_before.is_empty() && jobs_after.is_empty() && code != 4;
 
-    if !targets.is_part_of(&observed_targets) || !are_targets_unknown && targets != observed_targets {
+    if !targets.iter().all(is_observed) || !are_targets_unknown && targets != observed_targets {
         Some(format!("predicted targets {targets:#?}, observed {observed_targets:#?}"))
     } else if !series.is_part_of(&observed_series) || unknown.is_empty() && series != observed_series {
         Some(format!("predicted series {series:#?}, observed {observed_series:#?}"))
