@@ -271,9 +271,9 @@ impl ClientArgs {
         }
 
         let is_denied = [http::StatusCode::UNAUTHORIZED, http::StatusCode::FORBIDDEN].contains(&status);
-match message {
-Some(message) if is_denied => Err(Denied(message).into()),
-Some(message) => bail!("{message}"),
+        match message {
+            Some(message) if is_denied => Err(Denied(message).into()),
+            Some(message) => bail!("{message}"),
             None => Err(denial(status, &String::from_utf8_lossy(&body))
                 .unwrap_or_else(|| anyhow!("--server responded with {status} for {path}"))),
         }

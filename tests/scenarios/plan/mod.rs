@@ -109,19 +109,22 @@ async fn secrets_and_variables_are_neither_changes_nor_printed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn writer_with_a_url_from_a_file_is_compared() {
-let mut installation = Installation::prepare().await;
-let file = installation.dir.path().join("url");
-std::fs::write(&file, installation.backends[0].0.url()).unwrap();
-let url = "local.file.url.content\nheaders = {\"X-Scope-OrgID\" = \"one\"}";
-let config = format!("local.file \"url\" {{ filename = {file:?} }}\n{}", CHART.replace("sys.env(\"REMOTE_WRITE_URL\")", url));
-let config = edits::adapt(&config, &installation.api.url());
-installation.start(&config, 1, &[]).await;
-installation.observe().await;
+    let mut installation = Installation::prepare().await;
+    let file = installation.dir.path().join("url");
+    std::fs::write(&file, installation.backends[0].0.url()).unwrap();
+    let url = "local.file.url.content\nheaders = {\"X-Scope-OrgID\" = \"one\"}";
+    let config = format!(
+        "local.file \"url\" {{ filename = {file:?} }}\n{}",
+        CHART.replace("sys.env(\"REMOTE_WRITE_URL\")", url)
+    );
+    let config = edits::adapt(&config, &installation.api.url());
+    installation.start(&config, 1, &[]).await;
+    installation.observe().await;
 
-assert_eq!(installation.plan(&config.replace(" {\n", " { // edited\n")).await.0, 0);
+    assert_eq!(installation.plan(&config.replace(" {\n", " { // edited\n")).await.0, 0);
 
-let (code, text) = printed(installation.run_plan(&config.replace("\"one\"", "\"two\""), &[]).await);
-assert!(code == 3 && text.contains("50 begin, 50 end. Unknown: 0.") && !text.contains("two"), "{text}");
+    let (code, text) = printed(installation.run_plan(&config.replace("\"one\"", "\"two\""), &[]).await);
+    assert!(code == 3 && text.contains("50 begin, 50 end. Unknown: 0.") && !text.contains("two"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,6 +147,12 @@ async fn new_variable_is_unknown_unless_it_is_passed_and_its_backend_is_not_cont
     assert!(code == 3 && text.contains("50 begin, 50 end. Unknown: 0."), "{text}");
     assert!(text.contains(&format!("+ http://{}/", backend.address())), "{text}");
     assert!(backend.take().is_empty());
+
+    // Without the URL, `validate` does not check the endpoint.
+    let conflict =
+        "\tendpoint {\nheaders = {\"X-Scope-OrgID\" = \"a\"}\ntenant {\nlabel = \"a\"\ndefault = \"a\"\n}";
+    let (code, text) = printed(installation.run_plan(&config.replace("\tendpoint {", conflict), &[]).await);
+    assert!(code == 1 && text.contains("is also set in headers"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -221,7 +230,7 @@ async fn target_with_more_series_than_a_page_is_counted_whole() {
     let mut installation = Installation::prepare().await;
     installation.start(&config, 2, &[]).await;
     // The target can move to the second node, which knows its series only after a scrape.
-installation.observe().await;
+    installation.observe().await;
 
     let (code, text) = printed(
         installation

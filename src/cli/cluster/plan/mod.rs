@@ -139,6 +139,7 @@ impl Plan {
 
         match plan {
             Ok(plan) => self.print(&plan),
+            Err(error) if error.is::<preview::Invalid>() => Err(error),
             Err(error) => {
                 print_stderr(format_args!("Error: no plan: {}", with_causes(&error)));
                 Ok(ExitCode::from(if error.is::<Denied>() { EXIT_DENIED } else { EXIT_UNAVAILABLE }))

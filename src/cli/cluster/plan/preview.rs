@@ -7,7 +7,7 @@ use std::time::Duration;
 use admin::plan::RunningState;
 use anyhow::{Result, anyhow, bail};
 use component::{HealthState, Registration, Services};
-use runtime::{Controller, Options, Preview, Source};
+use runtime::{Controller, Findings, LoadError, Options, Preview, Source};
 use syntax::{Stability, Value};
 use tempfile::TempDir;
 
@@ -22,6 +22,18 @@ static FAMILIES: LazyLock<Vec<&[Registration]>> = LazyLock::new(|| {
         name.starts_with("import.") || ["discovery.relabel", "loki.relabel"].contains(&name)
     })
 });
+
+/// The errors of a configuration that appear only with the node's variables.
+#[derive(Debug)]
+pub(super) struct Invalid(String);
+
+impl std::fmt::Display for Invalid {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "the configuration is invalid with the node's variables:\n{}", self.0.trim_end())
+    }
+}
+
+impl std::error::Error for Invalid {}
 
 /// The evaluated configuration.
 pub(super) struct LoadedPreview {
@@ -78,10 +90,18 @@ async fn evaluate(
         on_logging: Arc::new(|_| {}),
     })?;
 
-    let loaded = controller.load(source.clone()).await;
-    loaded.map_err(|error| {
-        anyhow!("the configuration cannot be evaluated with the node's variables:\n{}", error.render_plain())
-    })?;
+    if let Err(error) = controller.load(source.clone()).await {
+        let errors = error.render_plain();
+        // A value that is masked or unknown causes only warnings, unless this process has that variable too.
+        let has_own_variable = |findings: &Findings| {
+            let names = Vec::from_iter(std::env::vars_os().map(|(name, _)| format!("{name:?}")));
+            findings.sources.iter().any(|(_, text)| names.iter().any(|name| text.contains(name)))
+        };
+        return Err(match error {
+            LoadError::Rejected(findings) if !has_own_variable(&findings) => Invalid(errors).into(),
+            _ => anyhow!("the configuration cannot be evaluated with the node's variables:\n{errors}"),
+        });
+    }
 
     // The components of a module that is still missing would seem to be removed.
     loop {

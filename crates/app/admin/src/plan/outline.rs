@@ -197,8 +197,11 @@ impl Component {
         let value = |component: &Self, name: &str| component.settings.as_ref()?.get(name).copied();
         let names = self.settings.iter().chain(&other.settings).flat_map(BTreeMap::keys);
         // The hash lacks the receiver of a component that could not be evaluated.
-let is_same = |name: &str| value(self, name) == value(other, name) || name == "forward_to" && self.receivers == other.receivers;
-names.map(String::as_str).filter(|name| !is_same(name)).collect()
+        let is_same = |name: &str| {
+            value(self, name) == value(other, name)
+                || name == "forward_to" && self.receivers == other.receivers
+        };
+        names.map(String::as_str).filter(|name| !is_same(name)).collect()
     }
 }
 
@@ -346,7 +349,7 @@ fn destinations(block: &EvaluatedBlock) -> Vec<Destination> {
         let address = attribute(&redacted, "url").or_else(|| attribute(&redacted, "endpoint"));
         let address = address.and_then(Value::as_str).unwrap_or(MASK).to_owned();
         // An OTLP exporter has its `tenant` block beside the client.
-Destination { address, tenant: tenant(&block.redacted_arguments).or_else(|| tenant(&body)) }
+        Destination { address, tenant: tenant(&block.redacted_arguments).or_else(|| tenant(&body)) }
     };
     endpoints(arguments.to_body()).zip(endpoints(block.redacted_arguments.clone())).map(destination).collect()
 }

@@ -126,12 +126,15 @@ fn outline(api: &Api, blocks: &[EvaluatedBlock]) -> (Outline, Vec<LabelsList>) {
     };
     let (pools, mut lists) = (api.targets.pools(), Vec::new());
 
-let mut arguments_by_input: HashMap<&str, Vec<&Value>> = HashMap::new();
-for block in blocks {
-for input in &block.inputs {
-arguments_by_input.entry(input.as_str()).or_default().extend(values::attributes(&block.redacted_arguments));
-}
-}
+    let mut arguments_by_input: HashMap<&str, Vec<&Value>> = HashMap::new();
+    for block in blocks {
+        for input in &block.inputs {
+            arguments_by_input
+                .entry(input.as_str())
+                .or_default()
+                .extend(values::attributes(&block.redacted_arguments));
+        }
+    }
 
     for block in blocks {
         let component = Component::new(block, &api.controller);
@@ -150,7 +153,7 @@ arguments_by_input.entry(input.as_str()).or_default().extend(values::attributes(
                 Statement::Block { .. } => None,
             });
             let readers = arguments_by_input.get(block.id.as_str()).map_or(&[][..], Vec::as_slice);
-let exports = Export::new(exports, &Value::object(redacted.collect()), readers, &mut lists);
+            let exports = Export::new(exports, &Value::object(redacted.collect()), readers, &mut lists);
             outline.exports.extend(exports.map(|exports| (block.id.clone(), exports)));
         }
         outline.components.push(component);

@@ -86,7 +86,12 @@ pub(super) enum Export {
 impl Export {
     /// Converts an export, given its `redacted` form and the redacted arguments of the components that read it.
     /// Receivers and other capsules have no result.
-    pub(super) fn new(value: &Value, redacted: &Value, readers: &[&Value], lists: &mut Vec<LabelsList>) -> Option<Self> {
+    pub(super) fn new(
+        value: &Value,
+        redacted: &Value,
+        readers: &[&Value],
+        lists: &mut Vec<LabelsList>,
+    ) -> Option<Self> {
         Some(match (value, redacted) {
             (Value::Object(fields), _) => {
                 let redacted_fields = redacted.to_object();
@@ -98,8 +103,10 @@ impl Export {
                 Self::Object(fields.collect())
             }
             (_, Value::OptionalSecret(text)) if !text.is_secret() => Self::Content(text.expose().to_owned()),
-(_, Value::Secret(_) | Value::OptionalSecret(_)) => visible_url(value, readers).map_or(Self::Secret, Self::Content),
-(_, Value::Array(_)) => match Targets::from_value(value) {
+            (_, Value::Secret(_) | Value::OptionalSecret(_)) => {
+                visible_url(value, readers).map_or(Self::Secret, Self::Content)
+            }
+            (_, Value::Array(_)) => match Targets::from_value(value) {
                 Ok(Targets(list)) => {
                     lists.push(list);
                     Self::Targets(lists.len() - 1)
@@ -126,9 +133,10 @@ impl Export {
 /// Returns the masked form of a hidden URL, if the arguments of a reader have exactly that. A mere mask would be
 /// no valid argument.
 fn visible_url(value: &Value, readers: &[&Value]) -> Option<String> {
-let secret = syntax::Secret::from_value(value).ok()?;
-let masked = syntax::mask_passwords(secret.expose().trim());
-(masked.contains("://") && readers.iter().any(|argument| contains_text(argument, &masked))).then(|| masked.into_owned())
+    let secret = syntax::Secret::from_value(value).ok()?;
+    let masked = syntax::mask_passwords(secret.expose().trim());
+    (masked.contains("://") && readers.iter().any(|argument| contains_text(argument, &masked)))
+        .then(|| masked.into_owned())
 }
 
 fn to_json(value: &Value) -> Option<serde_json::Value> {
