@@ -169,6 +169,11 @@ async fn source_of_a_rejected_reload_sends_nothing() {
     let source = format!(
         "loki.source.file \"x\" {{\ntargets = [{{__path__ = {log:?}}}]\nforward_to = [loki.write.x.receiver]\n}}\n"
     );
+    let source = source
+        + &format!(
+            "prometheus.scrape \"x\" {{\ntargets = [{{__address__ = \"{}\"}}]\nforward_to = []\n}}\n",
+            server.address()
+        );
     let collector =
         Collector::start(&directory, &format!("{writer}prometheus.exporter.self \"removed\" {{ }}")).await;
 
@@ -178,7 +183,9 @@ async fn source_of_a_rejected_reload_sends_nothing() {
     }
 
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    assert!(server.take().iter().all(|request| request.body().len() <= 1));
+    assert!(
+        server.take().iter().all(|request| request.body().len() <= 1 && request.uri().path() != "/metrics")
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -192,13 +192,16 @@ pub(crate) struct GraphEvaluation {
     pub failures: Vec<Failure>,
     /// The pending updates: each node with its new arguments.
     pub updates: Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>,
+    /// Whether new scraping components were not built, because of a failure.
+    pub is_incomplete: bool,
     /// The nodes whose definitions or items differ from those that the graph was built with.
     pub needs_replan: Vec<Arc<str>>,
 }
 
 impl Evaluator {
-    /// Evaluates all nodes in order, continuing after errors.
-    pub fn evaluate_all(&self, graph: &Graph) -> GraphEvaluation {
+    /// Evaluates all nodes in order, continuing after errors. New scraping components come last, because they
+    /// take over their targets when they are built. They are skipped if a failure `may_reject` the load.
+    pub fn evaluate_all(&self, graph: &Graph, may_reject: impl Fn(&Failure) -> bool) -> GraphEvaluation {
         let _span = tracing::info_span!(target: "trace", "GraphEvaluate").entered();
         // A block whose arguments are unchanged does not apply them again.
         match graph.nodes().iter().find(|node| matches!(node.kind, Kind::Setting(Setting::Logging))) {
@@ -208,7 +211,16 @@ impl Evaluator {
 
         let warnings = Warnings::new();
         let mut evaluation = GraphEvaluation::default();
-        for node in graph.nodes() {
+        let is_new_scraper =
+            |node: &Node| node.can_share() && node.dependents.is_empty() && node.live.control().is_none();
+        let mut nodes = Vec::from_iter(graph.nodes().iter().map(|node| (is_new_scraper(node), node)));
+        nodes.sort_by_key(|(is_last, _)| *is_last);
+
+        for (is_last, node) in nodes {
+            if is_last && evaluation.failures.iter().any(&may_reject) {
+                evaluation.is_incomplete = true;
+                break;
+            }
             match self.evaluate(graph, node, EvaluationTrigger::Load, &warnings) {
                 EvaluationOutcome::Done | EvaluationOutcome::ValueChanged | EvaluationOutcome::Awaiting => {}
                 EvaluationOutcome::Built

@@ -8,7 +8,6 @@ use syntax::{Diagnostics, Severity};
 
 use super::blame::{Blame, Responsibility, dependents_of};
 use super::planning::PlanOutcome;
-use super::switch::SourceStart;
 use super::{Engine, LoadTrigger};
 use crate::error::{Findings, LoadError, LoadReport};
 use crate::failure::{self, Failure};
@@ -107,7 +106,7 @@ impl Engine {
             || full_hash(source, &graph) != full_hash(source, &previous);
         let targets_before = self.shared.target_counter.get().filter(|_| is_edit).map(|count| count());
 
-        let mut evaluation = self.evaluate(&graph).await?;
+        let mut evaluation = self.evaluate(&graph, Some(&blame)).await?;
         warnings.extend(std::mem::take(&mut evaluation.warnings));
         let is_first = self.running.is_none();
         if is_first {
@@ -128,9 +127,7 @@ impl Engine {
         }
 
         let updated: HashSet<Arc<str>> = evaluation.updates.iter().map(|(node, _)| node.id.clone()).collect();
-        let is_doubtful = !blame.after_switch(&graph, &evaluation.failures).is_empty();
-        let start = if is_doubtful { SourceStart::Deferred } else { SourceStart::AtOnce };
-        let switch = self.switch(graph.clone(), evaluation, start).await?;
+        let mut switch = self.switch(graph.clone(), evaluation, Some(&blame)).await?;
         let errors = blame.after_switch(&graph, &switch.failures);
         if !errors.is_empty() {
             self.retry.switched_back();
@@ -138,7 +135,7 @@ impl Engine {
             return Err(LoadError::Rejected(findings(errors)));
         }
 
-        self.start(Vec::new(), SourceStart::AtOnce);
+        self.complete(&mut switch).await?;
         if !is_first {
             warnings.extend(blame.remaining(&switch.failures));
         }

@@ -28,6 +28,7 @@ pub(super) enum Responsibility {
 }
 
 /// Compares the failures of a load with the state before it.
+#[derive(Clone)]
 pub(super) struct Blame {
     responsibility: Responsibility,
     /// The blocks that were broken before.
@@ -47,6 +48,11 @@ impl Blame {
             Responsibility::Everything => true,
         };
         is_responsible && !self.broken.contains(id)
+    }
+
+    /// Whether the load is responsible for a failure.
+    pub fn may_reject(&self, failure: &Failure) -> bool {
+        self.covers(&failure.node.id, &failure.node.module)
     }
 
     /// Returns the errors of the blocks that need an unset variable. These are known before any build.
@@ -103,7 +109,7 @@ impl Blame {
             FailedStep::Arguments | FailedStep::Update | FailedStep::Confirmation => true,
         };
 
-        let covered = |failure: &&Failure| self.covers(&failure.node.id, &failure.node.module);
+        let covered = |failure: &&Failure| self.may_reject(failure);
         errors(&Vec::from_iter(evaluation.failures.iter().filter(covered).filter(is_certain)))
     }
 

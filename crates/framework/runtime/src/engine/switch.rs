@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 
-use super::blame::has_receiver;
+use super::blame::{Blame, has_receiver};
 use super::confirm::CONFIRM_TIMEOUT;
 use super::wiring::Rewired;
 use super::{Engine, RemovedComponents};
@@ -30,9 +30,9 @@ type Updates = Vec<(Arc<Node>, Arc<dyn ErasedArguments>)>;
 
 /// When a switch starts its new sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum SourceStart {
+enum SourceStart {
     AtOnce,
-    /// The switch will probably be undone, and what a source has sent cannot be. [`Engine::start`] starts them.
+    /// The switch will probably be undone, and what a source has sent cannot be. [`Engine::complete`] starts them.
     Deferred,
 }
 
@@ -40,18 +40,24 @@ pub(super) enum SourceStart {
 pub(super) struct Switch {
     /// The blocks that do not run as configured.
     pub failures: Vec<Failure>,
+    is_incomplete: bool,
     has_removed: bool,
     gate: oneshot::Sender<()>,
 }
 
 impl Engine {
-    /// Evaluates all nodes of a graph, and builds its new components.
-    pub(super) async fn evaluate(&self, graph: &Arc<Graph>) -> Result<GraphEvaluation, LoadError> {
-        let (evaluator, graph) = (self.evaluator.clone(), graph.clone());
+    /// Evaluates all nodes of a graph, and builds its new components. With `blame`, a failure can stop it early.
+    pub(super) async fn evaluate(
+        &self,
+        graph: &Arc<Graph>,
+        blame: Option<&Blame>,
+    ) -> Result<GraphEvaluation, LoadError> {
+        let (evaluator, graph, blame) = (self.evaluator.clone(), graph.clone(), blame.cloned());
         self.run_blocking(move || {
             // Collect the notices here, because that is slow for thousands of nodes.
             graph.notices();
-            evaluator.evaluate_all(&graph)
+            evaluator
+                .evaluate_all(&graph, |failure| blame.as_ref().is_some_and(|blame| blame.may_reject(failure)))
         })
         .await
     }
@@ -62,9 +68,12 @@ impl Engine {
         &mut self,
         graph: Arc<Graph>,
         evaluation: GraphEvaluation,
-        sources: SourceStart,
+        blame: Option<&Blame>,
     ) -> Result<Switch, LoadError> {
-        let GraphEvaluation { mut failures, updates, needs_replan, .. } = evaluation;
+        let is_doubtful =
+            blame.is_some_and(|blame| !blame.after_switch(&graph, &evaluation.failures).is_empty());
+        let sources = if is_doubtful { SourceStart::Deferred } else { SourceStart::AtOnce };
+        let GraphEvaluation { mut failures, mut is_incomplete, updates, needs_replan, .. } = evaluation;
         let removed = self.graph.removed_by(&graph);
         let update_count = updates.len();
 
@@ -90,7 +99,8 @@ impl Engine {
         if has_changes && !failures.is_empty() && Instant::now() < deadline {
             // A removed or updated component may have held a resource, or exported an outdated value.
             release_resources(&removed, &failures).await;
-            let evaluation = self.evaluate(&graph).await?;
+            let evaluation = self.evaluate(&graph, blame).await?;
+            is_incomplete = evaluation.is_incomplete;
             self.needs_replan.extend(evaluation.needs_replan);
             self.start(evaluation.updates, sources);
             failures = evaluation.failures;
@@ -101,7 +111,24 @@ impl Engine {
         if Instant::now() >= deadline {
             self.rewired = Some(Rewired::Overdue);
         }
-        Ok(Switch { failures, has_removed: !removed.is_empty(), gate })
+        Ok(Switch { is_incomplete, failures, has_removed: !removed.is_empty(), gate })
+    }
+
+    /// Starts the sources that an accepted switch has held back.
+    pub(super) async fn complete(&mut self, switch: &mut Switch) -> Result<(), LoadError> {
+        let mut updates = Vec::new();
+        if switch.is_incomplete {
+            self.wait_for_evaluations().await;
+            let evaluation = self.evaluate(&self.graph, None).await?;
+            self.needs_replan.extend(evaluation.needs_replan);
+            switch
+                .failures
+                .retain(|failure| matches!(failure.step, FailedStep::Update | FailedStep::Confirmation));
+            switch.failures.extend(evaluation.failures);
+            updates = evaluation.updates;
+        }
+        self.start(updates, SourceStart::AtOnce);
+        Ok(())
     }
 
     /// Undoes a switch. The components that it has stopped are built again.
@@ -123,7 +150,7 @@ impl Engine {
 
         self.graph.removed_by(&previous).iter().for_each(|node| node.live.drop_unstarted());
         let evaluation = self.evaluate_afresh(&previous).await?;
-        self.switch(previous, evaluation, SourceStart::AtOnce).await?;
+        self.switch(previous, evaluation, None).await?;
         self.notify_wired();
         Ok(())
     }
@@ -164,11 +191,11 @@ impl Engine {
         for node in graph.nodes() {
             node.live.replace_inputs(None);
         }
-        self.evaluate(graph).await
+        self.evaluate(graph, None).await
     }
 
     /// Starts the newly built components and delivers new arguments to the others.
-    pub(super) fn start(&self, updates: Updates, sources: SourceStart) {
+    fn start(&self, updates: Updates, sources: SourceStart) {
         for node in self.graph.components().filter(|node| sources == SourceStart::AtOnce || !is_source(node))
         {
             node.live.start(&self.data, node.id.clone(), &self.evaluator.restarts);

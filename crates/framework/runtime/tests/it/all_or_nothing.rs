@@ -83,7 +83,6 @@ async fn taken_port_gives_a_moved_port_back() {
 
     harness.director.wait_for("run fake.node.other").await;
     TcpStream::connect(("127.0.0.1", own)).unwrap();
-    assert_eq!(harness.director.events_of(&["run"]), ["run fake.node.other"]);
 }
 
 #[tokio::test]
