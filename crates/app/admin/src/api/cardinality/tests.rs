@@ -109,8 +109,9 @@ fn metric_gets_savings_and_rules() {
     let report = report_of(&two_nodes(), &by_metric("requests_total"));
     let (dropped, aggregated) = (report.drop.unwrap(), report.aggregate.unwrap());
     assert_eq!((dropped.saved_series, aggregated.saved_series, aggregated.remaining_series), (12, 6, 6));
-    let expected = r#"prometheus.aggregate "default" {
-	forward_to = [prometheus.remote_write.default.receiver]
+    let expected = r#"// Add a writer to forward_to, and forward the series to prometheus.aggregate.default.receiver.
+prometheus.aggregate "default" {
+	forward_to = []
 
 	rule {
 		match    = `{__name__="requests_total"}`
