@@ -30,6 +30,7 @@ def hooks(release: Release) -> str:
     output = upgrade(release, MISSPELLED, "--set validation.allowLostJobs=true")
     assert "prometheus.scrape.pods" in output, f"the plan is not printed: {output}"
     expect_running(release, "prometheus_io_scape")
+    assert "1 -> 0 targets" in release.kubectl(f"logs job/{release.name}-plan")
 
     helm(release, f"helm rollback {release.name} 1 --namespace {release.namespace} --wait")
     expect_running(release, "prometheus_io_scrape")
@@ -48,7 +49,7 @@ def hooks(release: Release) -> str:
     # The hook has a key that the pods do not know, so it gets no plan.
     release.kubectl("create secret generic other-key --from-literal=key=" + "0" * 32)
     output = upgrade(release, ORIGINAL, "--set alloy.clustering.keySecret.name=other-key,controller.replicas=0")
-    assert "403" in output or "401" in output or "denied" in output, f"the denial is not printed: {output}"
+    assert "no plan: This route is open only to local clients" in output, f"the denial is not printed: {output}"
     upgrade(release, ORIGINAL)
     return "a lost job and a rejected file fail; an override, a new variable, rollbacks, a denial and a stopped cluster pass"
 

@@ -5,6 +5,7 @@
 # has: - --config.format
 # has: - prometheus
 # has: name: COLLECTOR_CLUSTER_KEY_FILE
+# has: mountPath: /tmp
 # has: optional: true
 # lacks: --storage
 # lacks: --memory.limit

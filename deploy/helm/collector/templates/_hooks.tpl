@@ -27,7 +27,8 @@ labels:
 annotations:
   helm.sh/hook: {{ .events }}
   helm.sh/hook-weight: {{ quote .weight }}
-  helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- /* Helm 4 prints a log as one quoted line, so the plan stays readable with `kubectl logs`. */}}
+  helm.sh/hook-delete-policy: before-hook-creation{{ if ne .name "plan" }},hook-succeeded{{ end }}
 {{- end -}}
 
 {{- define "collector.hookConfigMap" }}
@@ -89,6 +90,10 @@ spec:
         - name: config
           configMap:
             name: {{ include "collector.hookName" (list .root .configMap) }}
+        {{- if .isClient }}
+        - name: temporary
+          emptyDir: {}
+        {{- end }}
         {{- if and .isClient (include "collector.keySecret" .root) }}
         # The same upgrade may create the Secret.
         - name: cluster-key
@@ -110,7 +115,8 @@ spec:
 {{- $_ := set $container "args" (append .args $server) -}}
 {{- $_ := set $container "resources" .root.Values.validation.resources -}}
 
-{{- $mounts := list (dict "name" "config" "mountPath" "/etc/alloy") -}}
+{{- /* `plan` needs a temporary directory, and the root file system may be read-only. */ -}}
+{{- $mounts := list (dict "name" "config" "mountPath" "/etc/alloy") (dict "name" "temporary" "mountPath" "/tmp") -}}
 {{- if include "collector.keySecret" .root -}}
   {{- $mounts = append $mounts (dict "name" "cluster-key" "mountPath" "/etc/collector/cluster" "readOnly" true) -}}
   {{- $_ := set $container "env" (list (dict "name" "COLLECTOR_CLUSTER_KEY_FILE" "value" "/etc/collector/cluster/key")) -}}
