@@ -90,10 +90,13 @@ impl Suite {
             let before = harness.arguments(&example.id);
             // A file that is read per request may be missing without failing a start either.
             let fails_start = || Harness::start(self).load(&example.with_body(broken)).is_err();
-            if harness.load(&example.with_body(broken)).is_ok() && fails_start() {
+            let is_rejected = harness.load(&example.with_body(broken)).is_err();
+            if !is_rejected && fails_start() {
                 findings.push("arguments that fail at startup do not fail the reload".to_owned());
             }
-            if harness.wait_for_unhealthy(&example.id).is_none() {
+            if is_rejected && harness.arguments(&example.id) != before {
+                findings.push("a rejected reload does not restore the previous arguments".to_owned());
+            } else if !is_rejected && harness.wait_for_unhealthy(&example.id).is_none() {
                 findings.push("unusable arguments are not reported in the health".to_owned());
             }
             if harness.arguments(&example.id) != before && harness.is_stopped(&example.id) {
