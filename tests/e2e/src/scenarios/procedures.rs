@@ -170,6 +170,7 @@ fn prepare_replacement(env: &mut Installation, replicas: Option<u64>) -> Result<
 }
 
 pub fn replace_daemonset(env: &mut Installation) -> Result<()> {
+    env.merge_fixture("alloy-positions.yaml")?;
     prepare_replacement(env, None)?;
     let before = env.pods()?;
     env.run_documented(guide::REPLACE_DAEMONSET)?;
