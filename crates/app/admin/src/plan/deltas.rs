@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use model::{Labels, LabelsBuilder};
 
-use super::values::MASK;
+use super::values::{MASK, with_equal_masks};
 
 /// Alternating names and values. An empty value removes the label.
 pub(super) type Delta = Vec<String>;
@@ -16,6 +16,7 @@ const SETS_PER_BASE: usize = 32;
 pub(super) fn redact<'a>(name: &str, value: &'a str) -> Cow<'a, str> {
     match scrape::redact_label(name, value) {
         Cow::Owned(masked) if masked.bytes().all(|byte| byte == b'x') => MASK.into(),
+        Cow::Owned(masked) if masked != value => with_equal_masks(&masked).into(),
         value => value,
     }
 }

@@ -111,7 +111,7 @@ impl Rule {
             block.clone();
         let mask = |text: String, is_secret: bool| match is_secret || syntax::is_known_secret(&text) {
             true => MASK.to_owned(),
-            false => syntax::mask_passwords(&text).into_owned(),
+            false => values::mask(&text),
         };
 
         let reads_secret = source_labels.iter().any(|name| scrape::redact_label(name, "value") != "value");
@@ -269,7 +269,7 @@ fn role(block: &EvaluatedBlock, controller: &Controller) -> Option<Role> {
 
 fn masked_text(name: &str, text: &str) -> String {
     let is_secret = syntax::is_secret_name(name) || syntax::is_known_secret(text);
-    if is_secret { MASK.to_owned() } else { syntax::mask_passwords(text).into_owned() }
+    if is_secret { MASK.to_owned() } else { values::mask(text) }
 }
 
 fn settings(block: &EvaluatedBlock) -> BTreeMap<String, u64> {
@@ -287,7 +287,7 @@ fn settings(block: &EvaluatedBlock) -> BTreeMap<String, u64> {
 fn hash_statement(statement: &Statement, hasher: &mut Xxh3Default) {
     match statement {
         Statement::Attribute { name, value } => {
-            hasher.update(format!("{name} = {value}\n").as_bytes());
+            hasher.update(values::with_equal_masks(&format!("{name} = {value}\n")).as_bytes());
             // The text of a capsule is only its type.
             hasher.update(receiver_owners(value).join(",").as_bytes());
             for config in value.downcast::<RelabelRules>().iter().flat_map(|rules| rules.0.configs()) {
@@ -347,7 +347,7 @@ fn destinations(block: &EvaluatedBlock) -> Vec<Destination> {
     };
     let destination = |(body, redacted): (Vec<Statement>, Vec<Statement>)| {
         let address = attribute(&redacted, "url").or_else(|| attribute(&redacted, "endpoint"));
-        let address = address.and_then(Value::as_str).unwrap_or(MASK).to_owned();
+        let address = values::with_equal_masks(address.and_then(Value::as_str).unwrap_or(MASK));
         // An OTLP exporter has its `tenant` block beside the client.
         Destination { address, tenant: tenant(&block.redacted_arguments).or_else(|| tenant(&body)) }
     };

@@ -1,11 +1,9 @@
 //! Compares the targets of each job.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::LazyLock;
 
 use model::{Labels, LabelsBuilder};
 use prometheus_components::scrape::Arguments;
-use regex::Regex;
 use runtime::EvaluatedBlock;
 use scrape::Target;
 
@@ -14,7 +12,7 @@ use super::deltas::redact;
 use super::impact::Impact;
 use super::outline::{Component, Role, targets_argument, typed_arguments};
 use super::report::{Changes, Example, JobChange, Plan};
-use super::values::MASK;
+use super::values::{MASK, with_equal_masks};
 
 /// The label of a description that holds the URL, the path or the container.
 pub(super) const NAME: &str = "__target__";
@@ -30,13 +28,9 @@ const NAMING_LABELS: [&[&str]; 5] = [
 /// The internal labels that determine what is collected or where it goes.
 const DESCRIBED_INTERNAL_LABELS: [&str; 3] = ["__path_exclude__", "__replica__", "__tenant_id__"];
 
-/// Matches a masked parameter, whose length is that of the secret.
-static MASKED_PARAMETER: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new("=x+(&|$)").ok());
-
 /// Describes a scraped target by its URL and the labels of its series.
 pub(super) fn describe_scraped(target: &Target) -> Labels {
-    let url = MASKED_PARAMETER.as_ref().map(|pattern| pattern.replace_all(&target.url, "=xxxxx$1"));
-    describe(url.as_deref().unwrap_or_default(), &target.labels)
+    describe(&with_equal_masks(&target.url), &target.labels)
 }
 
 fn describe(name: &str, labels: &Labels) -> Labels {

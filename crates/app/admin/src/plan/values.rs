@@ -1,9 +1,11 @@
 //! The variables and exports of a node that the command may know.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::LazyLock;
 
 use component::Targets;
 use model::LabelsList;
+use regex::Regex;
 use runtime::EvaluatedBlock;
 use serde::{Deserialize, Serialize};
 use syntax::{FromValue as _, OptionalSecret, Statement, ToValue as _, Value};
@@ -12,6 +14,17 @@ use syntax::{FromValue as _, OptionalSecret, Statement, ToValue as _, Value};
 pub(crate) const MASK: &str = "xxxxx";
 /// The number of items of a list that are searched for a variable's value. Longer lists are discovered.
 const MAX_SEARCHED_ITEMS: usize = 100;
+
+/// Matches a masked password or parameter, whose length is that of the secret.
+static SIZED_MASK: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r#"([:=])x+([@&"]|$)"#).ok());
+
+/// Gives the masks in an address the same length, so that a secret and its placeholder are equal.
+pub(super) fn with_equal_masks(text: &str) -> String {
+    SIZED_MASK
+        .as_ref()
+        .map(|pattern| pattern.replace_all(text, "${1}xxxxx${2}").into_owned())
+        .unwrap_or_default()
+}
 
 /// Returns the values of the variables that the blocks read. A secret is masked. A value that the HTTP API
 /// does not already return among the arguments is omitted.
@@ -38,10 +51,16 @@ fn disclose(name: &str, value: &str, arguments: &[Statement]) -> Option<String> 
     }
 
     // The arguments have a duration in its normal form.
-    let masked = syntax::mask_passwords(value);
+    let masked = mask(value);
     let is_visible = syntax::parse_duration(value).is_ok()
         || attributes(arguments).into_iter().any(|argument| contains_text(argument, &masked));
-    is_visible.then(|| masked.into_owned())
+    is_visible.then_some(masked)
+}
+
+/// Masks the passwords and the registered secrets in a text.
+pub(super) fn mask(text: &str) -> String {
+    let masked = syntax::mask_passwords(text);
+    if masked == text { text.to_owned() } else { with_equal_masks(&masked) }
 }
 
 /// Returns the values of all attributes, including those of nested blocks.
@@ -58,7 +77,7 @@ pub(super) fn attributes(body: &[Statement]) -> Vec<&Value> {
 
 fn contains_text(value: &Value, text: &str) -> bool {
     match value {
-        Value::String(string) => string.contains(text),
+        Value::String(string) => string.contains(text) || with_equal_masks(string).contains(text),
         Value::OptionalSecret(string) => string.as_plain().is_some_and(|string| string.contains(text)),
         Value::Number(_) | Value::Bool(_) => value.to_string() == text,
         Value::Array(items) => {
@@ -134,9 +153,9 @@ impl Export {
 /// no valid argument.
 fn visible_url(value: &Value, readers: &[&Value]) -> Option<String> {
     let secret = syntax::Secret::from_value(value).ok()?;
-    let masked = syntax::mask_passwords(secret.expose().trim());
+    let masked = mask(secret.expose().trim());
     (masked.contains("://") && readers.iter().any(|argument| contains_text(argument, &masked)))
-        .then(|| masked.into_owned())
+        .then_some(masked)
 }
 
 fn to_json(value: &Value) -> Option<serde_json::Value> {
