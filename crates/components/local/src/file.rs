@@ -90,7 +90,7 @@ impl Component for LocalFile {
         setup.registry().register(Box::new(last_accessed.clone())).map_err(BuildError::new)?;
         let mut watcher = Watcher::new();
         watch(&mut watcher, &arguments); // Watch first, so that no change is missed.
-        let content = read(Path::new(&arguments.filename)).map_err(BuildError::new)?;
+        let content = read(Path::new(&arguments.filename))?;
         last_accessed.set(now());
         let exports = Exports { content: to_optional_secret(content, &arguments) };
         Ok((Self { arguments, watcher, last_accessed, failure: None }, exports))
