@@ -98,7 +98,7 @@ impl SeriesComparison {
 
         let running_jobs =
             jobs.iter().enumerate().filter_map(|(index, job)| Some((job.old_id.clone()?, index))).collect();
-        let needed_jobs = needed_jobs(&jobs, &targets);
+        let needed_jobs = needed_jobs(impact, &jobs, &targets);
         Self {
             old: impact.old.clone(),
             new: impact.new.clone(),
@@ -191,7 +191,7 @@ impl Job {
 
 /// Returns the jobs that change, and those that scrape the same URLs. Their other targets can send the same
 /// series as a changed one.
-fn needed_jobs(jobs: &[Job], targets: &[&JobTargets<'_>]) -> BTreeSet<String> {
+fn needed_jobs(impact: &Impact<'_>, jobs: &[Job], targets: &[&JobTargets<'_>]) -> BTreeSet<String> {
     let changes = |index: usize| {
         let job = &jobs[index];
         job.changes_path
@@ -203,10 +203,18 @@ fn needed_jobs(jobs: &[Job], targets: &[&JobTargets<'_>]) -> BTreeSet<String> {
         kept.iter().chain(removed).chain(relabeled.iter().map(|(old, _)| old)).map(targets::name)
     };
 
-    let (changed, others): (Vec<usize>, Vec<usize>) = (0..jobs.len()).partition(|index| changes(*index));
+    let changed: Vec<usize> = (0..jobs.len()).filter(|index| changes(*index)).collect();
     let changed_urls: HashSet<&str> = changed.iter().flat_map(|index| urls(*index)).collect();
-    let overlapping = others.into_iter().filter(|index| urls(*index).any(|url| changed_urls.contains(url)));
-    overlapping.chain(changed.iter().copied()).filter_map(|index| jobs[index].old_id.clone()).collect()
+
+    let overlapping = impact
+        .running
+        .targets
+        .iter()
+        .filter(|(_, all)| all.iter().any(|target| changed_urls.contains(targets::name(target))));
+    overlapping
+        .map(|(id, _)| id.clone())
+        .chain(changed.iter().filter_map(|index| jobs[*index].old_id.clone()))
+        .collect()
 }
 
 /// Whether a target remains in the job with this index, and only there.

@@ -76,9 +76,14 @@ impl<'a> SeriesTally<'a> {
     /// Adds all series of a target.
     pub fn add(&mut self, scraped: &TargetSeries) {
         let comparison = self.comparison;
-        let Some(&index) = comparison.running_jobs.get(&scraped.job) else { return };
-        let job = &comparison.jobs[index];
         let Some(description) = deltas::decode(std::slice::from_ref(&scraped.target)).next() else { return };
+        let labels = without_name(&description);
+        let series = decode_series(scraped, &labels);
+
+        let Some(&index) = comparison.running_jobs.get(&scraped.job) else {
+            return self.keep(scraped, series);
+        };
+        let job = &comparison.jobs[index];
         let hash = description.stable_hash();
         self.reported.insert((index, hash));
 
@@ -94,21 +99,12 @@ impl<'a> SeriesTally<'a> {
             }
         };
 
-        let labels = without_name(&description);
-        let mut current: LabelsBuilder = labels.iter().collect();
-        let series: Vec<LabelsBuilder> = scraped
-            .series
-            .iter()
-            .map(|delta| {
-                deltas::apply(delta, &mut current);
-                current.clone()
-            })
-            .collect();
-
         let successors = successors.filter(|successors| job.changes_path || !remains(successors, index));
         let after = successors.and_then(|successors| {
             self.deliver_to_successors(index, scraped, (&labels, hash), &series, successors)
         });
+        let Some(after) = after else { return self.keep(scraped, series) };
+
         let mut before = Delivery::default();
         before.add(
             &mut self.pipelines[0],
@@ -121,13 +117,22 @@ impl<'a> SeriesTally<'a> {
             .into_iter()
             .flatten()
             .any(|successor| successor.job == index && successor.target.is_none());
-        match after {
-            Some(after) => self.count(&before, &after, is_same_target),
-            // These series remain, or may remain, even if another target stops sending them.
-            None => self
-                .sent
-                .iter_mut()
-                .for_each(|sent| sent.extend(before.sent.iter().map(|series| series.hash))),
+        self.count(&before, &after, is_same_target);
+    }
+
+    /// Records series that remain, or may remain, even if another target stops sending them.
+    fn keep(&mut self, scraped: &TargetSeries, series: Vec<LabelsBuilder>) {
+        let mut delivery = Delivery::default();
+        // They are counted for no job.
+        delivery.add(
+            &mut self.pipelines[0],
+            &self.comparison.old,
+            (&scraped.job, 0),
+            series.into_iter().map(Ok),
+        );
+
+        for sent in &mut self.sent {
+            sent.extend(delivery.sent.iter().map(|series| series.hash));
         }
     }
 
@@ -347,6 +352,15 @@ impl Destination {
         });
         (&self.address, tenant)
     }
+}
+
+fn decode_series(scraped: &TargetSeries, target: &Labels) -> Vec<LabelsBuilder> {
+    let mut current: LabelsBuilder = target.iter().collect();
+    let next = |delta| {
+        deltas::apply(delta, &mut current);
+        current.clone()
+    };
+    scraped.series.iter().map(next).collect()
 }
 
 fn without_name(description: &Labels) -> Labels {
