@@ -87,7 +87,8 @@ impl Suite {
             findings.push("live debugging does not show the component's input".to_owned());
         }
         if let Some(broken) = broken {
-            let before = harness.arguments(&example.id);
+            let restarts = || harness.metric(&example.id, "collector_component_restarts_total");
+            let (before, restarts_before) = (harness.arguments(&example.id), restarts());
             // A file that is read per request may be missing without failing a start either.
             let fails_start = || Harness::start(self).load(&example.with_body(broken)).is_err();
             let is_rejected = harness.load(&example.with_body(broken)).is_err();
@@ -99,7 +100,8 @@ impl Suite {
             } else if !is_rejected && harness.wait_for_unhealthy(&example.id).is_none() {
                 findings.push("unusable arguments are not reported in the health".to_owned());
             }
-            if harness.arguments(&example.id) != before && harness.is_stopped(&example.id) {
+            let has_stopped = harness.arguments(&example.id) != before && harness.is_stopped(&example.id);
+            if has_stopped || restarts() > restarts_before {
                 findings.push("unusable arguments stop the component".to_owned());
             }
             findings.extend(harness.load(&example.full).err());
