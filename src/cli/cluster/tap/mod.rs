@@ -223,7 +223,7 @@ mod tests {
     fn id_and_filter_are_encoded() {
         let tap = TestCli::parse_from(["tap", "a.b/c d?", "--filter=x&y", "--show=dropped"]).tap;
 
-        assert_eq!(tap.path(), "/api/v1/debug/a.b/c%20d%3F?q=x%26y&show=dropped");
+        assert_eq!(tap.path(), "/api/v1/debug/a.b/c%20d%3F?q=x%26y&show=dropped&warnings=true");
     }
 
     #[test]

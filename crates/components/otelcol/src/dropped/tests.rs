@@ -4,6 +4,7 @@ use std::path::Path;
 
 use component::{Bridge as _, Fanout, Flush, OutcomeFilter, Services, Setup, TapFilter, Transform};
 use otlp::{Kind, Otlp, Telemetry};
+use self_metrics::Fate;
 use serde_json::{Value, json};
 use syntax::Scope;
 
@@ -53,7 +54,7 @@ fn observe(run: impl FnOnce(&Setup)) -> Vec<String> {
         lines.push(format!("{}: {}", item.labels.get("service.name").unwrap(), event.dropped_by.unwrap()));
     }
 
-    let counted: u64 = setup.tap().dropped().iter().map(|(_, count)| count).sum();
+    let counted = setup.metrics().account().sum(|entry| matches!(entry.fate, Fate::Filtered | Fate::Lost(_)));
     assert_eq!(counted, lines.len() as u64, "{lines:?}");
     lines
 }
