@@ -112,8 +112,8 @@ const AREAS: &[Area] = &[
     Area {
         name: "ui",
         packages: "admin",
-        scenarios: "advice browser browser_cluster browser_playground dead_ends loss_alerts mixin \
-                    support_bundle terminal",
+        scenarios: "advice browser browser_cluster browser_playground browser_updates dead_ends \
+                    loss_alerts mixin support_bundle terminal",
         root_tests: "",
     },
     Area { name: "upgrade", packages: "", scenarios: "released upgrade", root_tests: "" },
