@@ -139,7 +139,7 @@ pub use format::{expression_text, format};
 pub use go_compat::duration::format as format_duration;
 pub use interpolation::interpolated;
 pub use lexer::{is_identifier, string_value};
-pub use literal::{is_display_control, quoted};
+pub use literal::{is_display_control, quoted, quoted_minimally};
 pub use mask::known::{
     KnownSecrets, RegisteredSecrets, is_known_parameter, is_known_secret, is_token, known_url_secrets,
     mask_known_secrets,

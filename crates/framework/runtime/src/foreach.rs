@@ -119,7 +119,7 @@ fn go_syntax(value: &Value) -> Option<String> {
     Some(match value {
         Value::Null => "interface {}(nil)".to_owned(),
         Value::Bool(flag) => flag.to_string(),
-        Value::String(text) => syntax::quoted(text),
+        Value::String(text) => syntax::quoted_minimally(text),
         Value::Number(Number::Int(number)) => number.to_string(),
         Value::Number(Number::Uint(number)) if i64::try_from(*number).is_ok() => number.to_string(),
         Value::Number(Number::Uint(number)) => format!("{number:#x}"),
@@ -134,7 +134,7 @@ fn go_syntax(value: &Value) -> Option<String> {
             // Objects are sorted by name, like Go's output.
             let mut entries = Vec::with_capacity(object.len());
             for (name, field) in object.iter() {
-                entries.push(format!("{}:{}", syntax::quoted(name), go_syntax(field)?));
+                entries.push(format!("{}:{}", syntax::quoted_minimally(name), go_syntax(field)?));
             }
             format!("map[string]interface {{}}{{{}}}", entries.join(", "))
         }
