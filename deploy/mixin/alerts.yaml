@@ -62,13 +62,13 @@ groups:
           runbook_url: docs/operate/alerts.md#clusternodestuckterminating
 
       - alert: ClusterConfigurationDrift
+        # The hash of release 1 omits modules.
         expr: |
           count without (sha256) (
             max by (cluster, namespace, job, cluster_name, sha256) (
               alloy_config_hash and on (cluster, namespace, job, instance) cluster_node_info
             )
           ) > 1
-          # The hash of release 1 omits modules.
           unless on (cluster, namespace, job) (
             alloy_build_info{version=~"v?1[.].*"} and on (cluster, namespace, job) alloy_build_info{version!~"v?1[.].*"}
           )
