@@ -1,5 +1,5 @@
 # Makes Grafana's k8s-monitoring chart, version 4, run the collector instead of Alloy. Pass this file before your own values.
-# docs/get-started/kubernetes-monitoring.md describes the installation.
+# docs/migrate/alloy.md describes the installation.
 
 collectorCommon:
   alloy:

@@ -77,10 +77,20 @@ async fn committed_reference_matches_generated_reference() {
     command.current_dir(env!("CARGO_MANIFEST_DIR"));
     assert!(command.status().await.unwrap().success());
     let hand_written = [
+        "--exclude=backend-errors.md",
+        "--exclude=chart.md",
+        "--exclude=cluster.md",
         "--exclude=command-line.md",
+        "--exclude=compare.md",
+        "--exclude=differences.md",
         "--exclude=explain.md",
         "--exclude=explorer.md",
+        "--exclude=exporters.md",
         "--exclude=http-api.md",
+        "--exclude=limits.md",
+        "--exclude=migration.md",
+        "--exclude=platforms.md",
+        "--exclude=security.md",
         "--exclude=usage.md",
     ];
     let difference = Command::new("diff")

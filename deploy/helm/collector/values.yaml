@@ -1,5 +1,5 @@
 # Values files for Alloy's chart work unchanged. Keys and defaults are the same unless a comment notes otherwise,
-# and "New" marks keys that Alloy's chart does not have. docs/migrate/alloy-kubernetes.md lists the differences.
+# and "New" marks keys that Alloy's chart does not have. docs/reference/chart.md lists the differences.
 # A new key also needs an entry in keys.yaml.
 
 # Set to `cluster` for an autoscaled StatefulSet that distributes scrape targets across its pods. Keys whose default depends on

@@ -16,7 +16,7 @@ from cluster import MINUTE, STATE, WORK, create, get, resource, sh, spawn, wait_
 from release import Release
 from store import STORE, Prometheus
 
-GUIDE = "docs/migrate/prometheus-operator.md"
+GUIDE = "docs/migrate/prometheus.md"
 REFERENCE = Prometheus("reference", "127.0.0.1:9091")
 # The Services that kube-prometheus expects the cluster to have: the name, its label and the port.
 CONTROL_PLANE = [

@@ -5,8 +5,9 @@ use anyhow::{Result, bail};
 use crate::repository;
 
 const GUIDE: &str = "docs/get-started/kubernetes.md";
-const MIGRATION: &str = "docs/migrate/alloy-kubernetes.md";
-const OPERATOR: &str = "docs/migrate/prometheus-operator.md";
+const CHART: &str = "docs/reference/chart.md";
+const MIGRATION: &str = "docs/migrate/alloy.md";
+const OPERATOR: &str = "docs/migrate/prometheus.md";
 
 /// A fenced code block, identified by its file and by text that occurs in no other block of that file.
 #[derive(Clone, Copy)]
@@ -16,16 +17,16 @@ pub const VALUES: CodeBlock = CodeBlock(GUIDE, "# values.yaml");
 pub const INSTALL: CodeBlock = CodeBlock(GUIDE, "helm install collector");
 pub const UPGRADE: CodeBlock = CodeBlock(GUIDE, "--wait");
 pub const VOLUME_VALUES: CodeBlock = CodeBlock(GUIDE, "volumeClaimTemplates:");
-pub const ADD_VOLUMES: CodeBlock = CodeBlock(GUIDE, "--cascade=orphan");
+pub const ADD_VOLUMES: CodeBlock = CodeBlock(CHART, "--cascade=orphan");
 pub const CREATE_KEY: CodeBlock = CodeBlock(GUIDE, "create secret generic collector-key");
 pub const KEY_VALUES: CodeBlock = CodeBlock(GUIDE, "keySecret:");
-pub const SET_KEYS: CodeBlock = CodeBlock(GUIDE, "set_keys()");
+pub const SET_KEYS: CodeBlock = CodeBlock(CHART, "set_keys()");
 pub const CREATE_PASSWORD: CodeBlock = CodeBlock(GUIDE, "create secret generic collector-ui");
 pub const PASSWORD_VALUES: CodeBlock = CodeBlock(GUIDE, "passwordSecret:");
-pub const FORCE_CONFLICTS: CodeBlock = CodeBlock(GUIDE, "--force-conflicts");
-pub const EXTERNAL_METRIC_VALUES: CodeBlock = CodeBlock(GUIDE, "type: External");
-pub const ADAPTER_RULE: CodeBlock = CodeBlock(GUIDE, "externalRules:");
-pub const PLAIN_MANIFESTS: CodeBlock = CodeBlock(GUIDE, "kubectl create namespace");
+pub const FORCE_CONFLICTS: CodeBlock = CodeBlock(CHART, "--force-conflicts");
+pub const EXTERNAL_METRIC_VALUES: CodeBlock = CodeBlock(CHART, "type: External");
+pub const ADAPTER_RULE: CodeBlock = CodeBlock(CHART, "externalRules:");
+pub const PLAIN_MANIFESTS: CodeBlock = CodeBlock(CHART, "kubectl create namespace");
 pub const REPLACEMENT_VALUES: CodeBlock = CodeBlock(MIGRATION, "# collector.yaml");
 pub const PREVIEW_REPLACEMENT: CodeBlock = CodeBlock(MIGRATION, "helm template alloy");
 pub const REPLACE_STATEFULSET: CodeBlock = CodeBlock(MIGRATION, "delete statefulset alloy");
@@ -92,11 +93,13 @@ mod tests {
 
     #[test]
     fn every_block_of_the_guide_is_tested() {
-        // Pushing the image requires a registry.
-        for block in blocks(GUIDE).unwrap().iter().filter(|block| !block.contains("skopeo copy")) {
-            let is_tested =
-                TESTED_BLOCKS.iter().any(|CodeBlock(file, marker)| *file == GUIDE && block.contains(marker));
-            assert!(is_tested, "no end-to-end scenario uses this block of {GUIDE}:\n{block}");
+        for page in [GUIDE, CHART] {
+            // Pushing the image requires a registry.
+            for block in blocks(page).unwrap().iter().filter(|block| !block.contains("skopeo copy")) {
+                let is_block = |CodeBlock(file, marker): &CodeBlock| *file == page && block.contains(*marker);
+                let is_tested = TESTED_BLOCKS.iter().any(is_block);
+                assert!(is_tested, "no end-to-end scenario uses this block of {page}:\n{block}");
+            }
         }
     }
 }

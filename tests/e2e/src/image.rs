@@ -90,7 +90,7 @@ mod tests {
             ("deploy/helm/collector/Chart.yaml", format!("appVersion: \"{version}\"")),
             ("deploy/k8s-monitoring/values.yaml", format!("tag: {version}")),
             ("deploy/kubernetes/cluster.yaml", format!("image: \"collector:{version}\"")),
-            ("docs/migrate/alloy-kubernetes.md", format!("tag: {version}")),
+            ("docs/migrate/alloy.md", format!("tag: {version}")),
             ("tests/e2e/fixtures/alloy-chart/templates/alloy.yaml", format!("image: {COLLECTOR_IMAGE}")),
         ] {
             let text = fs::read_to_string(crate::repository(file)).unwrap();

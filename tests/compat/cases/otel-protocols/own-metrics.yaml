@@ -1,5 +1,5 @@
 cases:
-  # Covers the families and labels that both agents expose. docs/migrate/alloy.md lists the others, which the
+  # Covers the families and labels that both agents expose. docs/reference/migration.md lists the others, which the
   # relabeling rules remove.
   - name: shared-families
     quiet: 9

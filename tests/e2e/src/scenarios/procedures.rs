@@ -1,4 +1,5 @@
-//! Runs the procedures of docs/get-started/kubernetes.md and docs/migrate/alloy-kubernetes.md as written.
+//! Runs the procedures of docs/get-started/kubernetes.md, docs/reference/chart.md and docs/migrate/alloy.md
+//! as written.
 
 use anyhow::{Context as _, Result, ensure};
 use serde_json::{Value, json};

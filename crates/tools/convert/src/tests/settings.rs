@@ -139,11 +139,11 @@ fn every_connector_and_extension_setting_is_handled() {
     check_otelcol_section("extensions");
 }
 
-/// Whether the migration guide lists a setting as one without its effect.
+/// Whether the migration reference lists a setting as one without its effect.
 fn is_exception(path: &str) -> bool {
-    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/migrate/prometheus.md");
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/reference/migration.md");
     let guide = std::fs::read_to_string(guide).unwrap();
-    let table = guide.split("\n## ").find(|section| section.starts_with("Unsupported settings")).unwrap();
+    let table = guide.split("\n## ").find(|section| section.starts_with("Unsupported Prometheus")).unwrap();
     let key = path.rsplit('.').next().unwrap();
 
     // The test's pattern of included files has no match, which causes a warning.
