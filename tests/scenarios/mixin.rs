@@ -56,9 +56,14 @@ const CONDITIONAL_METRICS: &[(&str, &str)] = &[
     ("collector_source_kafka_skipped_messages_total", KAFKA_REASON),
 ];
 
-/// The pages of the production guide, in `docs/operate`.
-const GUIDE_PAGES: [&str; 5] =
-    ["alerts.md", "production-checklist.md", "profiling.md", "sizing.md", "upgrades.md"];
+/// The pages of the production guide, relative to `docs`.
+const GUIDE_PAGES: [&str; 5] = [
+    "concepts/memory.md",
+    "operate/alerts.md",
+    "operate/production-checklist.md",
+    "operate/sizing.md",
+    "operate/upgrades.md",
+];
 /// The prefixes that distinguish metric names from argument names and label values in the guide.
 const METRIC_PREFIXES: [&str; 7] =
     ["alloy_", "cluster_", "collector_", "loki_", "otelcol_", "prometheus_", "scrape_"];
@@ -197,7 +202,7 @@ fn guide_queries() -> Vec<String> {
     };
     let mut queries = Vec::new();
     for page in GUIDE_PAGES {
-        let text = std::fs::read_to_string(repository_path("docs/operate").join(page)).unwrap();
+        let text = std::fs::read_to_string(repository_path("docs").join(page)).unwrap();
         for code in text.split('`').skip(1).step_by(2) {
             if let Some(query) = code.strip_prefix("promql\n") {
                 queries.push(query.to_owned());
@@ -336,7 +341,7 @@ async fn cluster_exposes_every_metric_used_by_mixin_and_alloy_dashboards() {
         .flat_map(|query| promql::metrics(&query))
         .filter(|name| !is_exposed(name) && !is_exempt(name) && !is_defined_in_source(name))
         .collect();
-    assert!(unknown.is_empty(), "docs/operate names metrics that do not exist: {unknown:?}");
+    assert!(unknown.is_empty(), "the guide names metrics that do not exist: {unknown:?}");
 }
 
 #[tokio::test]

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
     use crate::registry;
 
-    const OVERVIEW: &str = "docs/clustering/start.md";
+    const OVERVIEW: &str = "docs/reference/cluster.md";
     const TABLE_HEADER: &str = "| Components | In a cluster |\n|---|---|\n";
 
     fn implemented() -> Vec<&'static Registration> {
