@@ -88,6 +88,7 @@ async fn committed_reference_matches_generated_reference() {
         "--exclude=exporters.md",
         "--exclude=http-api.md",
         "--exclude=limits.md",
+        "--exclude=load-test-formats.md",
         "--exclude=migration.md",
         "--exclude=platforms.md",
         "--exclude=security.md",
