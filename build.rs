@@ -1,5 +1,5 @@
 //! Packs the relocations of the optimized Linux binary, because the loader reads all of them into memory
-//! (docs/development/adr/0094-layout-of-the-binary.md).
+//! (docs/development/design/build.md#optimizations-that-are-not-used).
 
 use std::path::PathBuf;
 use std::process::Command;

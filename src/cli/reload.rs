@@ -1,5 +1,5 @@
 //! `collector reload`: reloads a running collector. Unlike SIGHUP, it reports the outcome
-//! (docs/development/adr/0089-hosts-and-containers.md).
+//! (docs/development/design/build.md#hosts).
 
 use std::ffi::OsString;
 use std::net::ToSocketAddrs as _;

@@ -1,7 +1,7 @@
 //! Verifies the cluster's guarantees on real processes at a one-second interval. The verifier of
 //! `collector loadtest` counts the losses of each step and, like Mimir, rejects out-of-order samples.
-//! docs/development/load-test-scenarios.md lists the allowances. Each scenario is a short version of one in
-//! `deploy/loadtest`.
+//! docs/reference/load-test-formats.md#scenario-files lists the allowances. Each scenario is a short version
+//! of one in `deploy/loadtest`.
 
 use std::path::Path;
 

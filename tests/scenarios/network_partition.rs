@@ -244,7 +244,8 @@ async fn isolated_node_stops_before_majority_takes_over_and_rejoins() {
 /// Returns a configuration whose targets are all on the machine of node 1.
 ///
 /// A majority without the site writes `up = 0`, so every scrape of the site has samples that are out of
-/// order. Prometheus stores the rest of such a request only with remote write 2.0 (ADR 67).
+/// order. Prometheus stores the rest of such a request only with remote write 2.0
+/// (docs/development/design/delivery.md).
 fn site_config() -> String {
     let target = |number| {
         format!(r#"{{"__address__" = "10.77.0.1:9100", "__param_n" = "{number}", "instance" = "{number}"}}"#)

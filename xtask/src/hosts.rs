@@ -1,5 +1,6 @@
 //! `cargo xtask hosts`: tests the package, the images and the memory budget in a guest with systemd, cgroup
-//! v2 and Docker, and the arm64 build under emulation (docs/development/host-tests.md).
+//! v2 and Docker, and the arm64 build under emulation
+//! (docs/development/system-tests.md#hosts-and-other-platforms).
 
 use std::path::PathBuf;
 use std::process::Command;

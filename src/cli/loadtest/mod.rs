@@ -54,7 +54,7 @@ pub struct Options {
     /// Duration of the run, from the first samples [default: 60s, or what the scenario needs]
     #[arg(long = "for", value_parser = go_duration, value_name = "DURATION")]
     for_: Option<Duration>,
-    /// YAML file with the scenario's steps and limits (docs/development/load-test-scenarios.md)
+    /// YAML file with the scenario's steps and limits (docs/reference/load-test-formats.md#scenario-files)
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
     /// Configuration to test: a file, a directory or a prometheus.yml. Its discovery is replaced and its

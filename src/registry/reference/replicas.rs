@@ -10,7 +10,7 @@ pub(super) fn paragraph(replicas: Replicas) -> String {
     };
 
     format!(
-        "**[In a cluster](../../clustering/start.md#what-a-cluster-shares).** {}{condition}",
+        "**[In a cluster](../cluster.md#what-a-cluster-shares).** {}{condition}",
         behavior(replicas)
     )
 }

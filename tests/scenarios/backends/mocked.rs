@@ -119,7 +119,8 @@ impl Run {
     }
 
     /// The new owner of a target can overtake the backlog of the previous one, which the backend then rejects
-    /// (ADR 102). That loss must be counted, nothing else may be missing, and no request may be too large.
+    /// (docs/development/design/opentelemetry.md). That loss must be counted, nothing else may be missing,
+    /// and no request may be too large.
     async fn verify_overtaken_points(&self) {
         let manifest = self.installation.emit(1).await.unwrap();
         let overtaken = || self.backend.violations().invalid_items.get(SCRAPED_METRIC).copied().unwrap_or(0);

@@ -153,8 +153,9 @@ impl Traffic {
     }
 
     /// Asserts that no item arrived twice, and that the ordered kinds arrived in order. Lines have no order
-    /// if they were transferred, because two nodes then send the same stream (ADR 37). New OTLP points may
-    /// overtake transferred ones (ADR 51), but both keep their own order.
+    /// if they were transferred, because two nodes then send the same stream
+    /// (docs/development/design/delivery.md). New OTLP points may overtake transferred ones
+    /// (docs/development/design/delivery.md), but both keep their own order.
     pub fn assert_unique_and_ordered(&self) {
         let (sent, received) = (self.sent.lock(), self.received.lock());
         assert_eq!(Vec::from_iter(received.keys()), Vec::from_iter(sent.keys()));

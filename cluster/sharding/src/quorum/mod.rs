@@ -2,8 +2,8 @@
 //!
 //! It consumes time and the reports of other nodes, and determines whether this node may work and which
 //! losses are agreed. `contact` tracks when each peer last heard from this node, `voters` manages the
-//! electorate, and `state` defines the exchanged types. ADR 10 has the safety argument. `membership` decides
-//! which peers this node itself considers lost.
+//! electorate, and `state` defines the exchanged types. docs/development/design/cluster.md has the safety
+//! argument. `membership` decides which peers this node itself considers lost.
 
 mod contact;
 mod mutant;

@@ -8,7 +8,7 @@
 //! - Without a sponsor, it has none while any peer is on the minority side, or while it misses most of the
 //!   nodes that it `expected` at its start.
 //!
-//! Components get the result from a [`MajorityWatch`]. ADR 80 has the reasons.
+//! Components get the result from a [`MajorityWatch`]. docs/development/design/metrics.md has the reasons.
 
 mod expected;
 mod voter_file;

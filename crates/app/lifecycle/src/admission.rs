@@ -3,7 +3,7 @@
 //! The node stays a viewer, and is not ready, while a discovery of its clustered components is incomplete and
 //! a working peer does better. A rollout that breaks discovery therefore stops at its first node. A failure
 //! that the peers share, or a cluster without a working peer, delays nothing: waiting would protect no
-//! target. See `docs/development/adr/0036-joining-needs-current-information.md`. The same applies to remote
+//! target. See `docs/development/design/cluster.md#joining`. The same applies to remote
 //! content that a peer runs and this node lacks ([`configuration`]).
 
 use std::collections::{BTreeMap, BTreeSet};

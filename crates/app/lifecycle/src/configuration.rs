@@ -1,5 +1,5 @@
 //! Compares what a starting node lacks of its remote configuration with what its peers run. See
-//! `docs/development/adr/0106-remote-configuration-in-rollouts.md`.
+//! `docs/development/design/cluster.md#joining`.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Replaces `memcmp` and `bcmp` in musl builds, and is empty in other builds.
 //!
 //! Every comparison of strings or byte slices calls one of these functions, and musl compares one byte at a
-//! time (docs/development/adr/0048-release-artifacts.md).
+//! time (docs/development/design/build.md#release-artifacts).
 
 #![cfg(any(target_env = "musl", test))]
 // Keeps the compiler from turning this code into a call to `memcmp`, and excludes it from link-time

@@ -1,7 +1,8 @@
 //! Samples the collector's own CPU time and allocations, and charges each sample to the current
 //! [`attribution::Account`]. Stack traces for profiles are optional.
 //!
-//! `docs/development/adr/0041-self-profiling.md` explains why sampling cannot crash or deadlock the process.
+//! `docs/development/design/memory.md#self-profiling` explains why sampling cannot crash or deadlock the
+//! process.
 
 #[allow(unsafe_code)]
 mod allocator;

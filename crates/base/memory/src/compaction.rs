@@ -1,4 +1,4 @@
-//! Decides when the items that remain after a spike are copied (ADR 104).
+//! Decides when the items that remain after a spike are copied (docs/development/design/memory.md).
 //!
 //! They are scattered over the pages of the heap. The allocator can neither return such a page nor use it for
 //! blocks of another size. Copies fill some pages and vacate the others.

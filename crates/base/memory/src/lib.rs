@@ -1,4 +1,4 @@
-//! The memory budget of the process (docs/operate/memory.md).
+//! The memory budget of the process (docs/concepts/memory.md).
 //!
 //! The budget follows the measured memory of the process, so it also covers allocations that nothing accounts
 //! for. Code uses it according to how its memory can be freed:

@@ -1,7 +1,7 @@
 //! A Kafka client for components: connection settings, an at-least-once group consumer, a producer, and
 //! queries about a cluster.
 //!
-//! No other crate depends on librdkafka (docs/development/adr/0046-kafka-client.md).
+//! No other crate depends on librdkafka (docs/development/design/logs.md#kafka).
 
 mod client;
 mod cluster;

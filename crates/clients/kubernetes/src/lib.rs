@@ -1,7 +1,7 @@
 //! A Kubernetes API client: server access ([`Access`]), watches that all components share ([`Watches`]),
 //! change streams ([`Changes`]), and the conversion of objects to targets ([`target`]).
 //!
-//! `docs/development/adr/0017-kubernetes-watches.md` explains why the project has its own client.
+//! `docs/development/design/metrics.md#kubernetes-client` explains why the project has its own client.
 
 mod access;
 mod admission;

@@ -1,4 +1,5 @@
-//! Lets a source delay its response until the data of a request is on disk or delivered (ADR 120).
+//! Lets a source delay its response until the data of a request is on disk or delivered
+//! (docs/development/design/delivery.md).
 
 use std::time::Duration;
 

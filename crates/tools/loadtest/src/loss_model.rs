@@ -1,5 +1,5 @@
-//! The time limits of the cluster's guarantees, as `docs/clustering/failures.md` and
-//! `docs/operate/delivery.md` state them. Every test derives its allowed losses from these.
+//! The time limits of the cluster's guarantees, as `docs/concepts/cluster.md#failures` and
+//! `docs/concepts/delivery.md` state them. Every test derives its allowed losses from these.
 
 /// Peers take over the targets of a node whose connections break within this time.
 pub const TAKEOVER_MS: i64 = 5_000;

@@ -1,5 +1,5 @@
 //! Compares the results of `explain` with what the receiver has stored, in the reference installation with
-//! random faults. See `docs/development/reference-installation.md`.
+//! random faults. See `docs/development/system-tests.md#the-reference-installation`.
 
 mod questions;
 mod score;

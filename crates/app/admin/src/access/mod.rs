@@ -1,4 +1,4 @@
-//! Decides who a caller is and what it may do (`docs/development/adr/0121-callers-and-rights.md`).
+//! Decides who a caller is and what it may do (`docs/development/design/security.md#callers-and-rights`).
 //!
 //! The listener admits each request through [`Policy`]. A route that needs more than admission requires a
 //! [`Right`] of the resulting [`Caller`].

@@ -1,5 +1,5 @@
 //! Finds dead ends: components that receive data and forward none of it, while that data reaches no
-//! destination on any other branch (`docs/development/adr/0059-dead-ends.md`).
+//! destination on any other branch (`docs/development/design/diagnostics.md#dead-ends`).
 
 mod graph;
 mod opt_in;

@@ -1,5 +1,5 @@
 //! Predicts what a new configuration changes, for `collector plan`
-//! (`docs/development/adr/0132-plans-are-evaluated-by-the-command.md`).
+//! (`docs/development/design/diagnostics.md#plan`).
 //!
 //! A node serves an outline of its configuration, its targets and its series. The command evaluates the new
 //! file on those targets, builds the same outline from it, and compares the two.

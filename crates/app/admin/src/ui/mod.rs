@@ -1,5 +1,5 @@
 //! The web UI. Each URL has three representations: HTML for browsers, text for `curl`, and live updates for
-//! an `EventSource` (`docs/development/adr/0019-pages-are-data.md`).
+//! an `EventSource` (`docs/development/design/diagnostics.md#ui-pages`).
 
 mod cardinality;
 mod charts;

@@ -1,5 +1,5 @@
 //! Label sets that are derived when they are read. Every node knows all targets, but needs the labels of only
-//! its own (ADR 75).
+//! its own (docs/development/design/metrics.md).
 
 use std::fmt;
 use std::hash::{Hash, Hasher};

@@ -1,4 +1,5 @@
-//! Stores the labels that the pods of a workload or a service have in common only once (ADR 70).
+//! Stores the labels that the pods of a workload or a service have in common only once
+//! (docs/development/design/metrics.md).
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};

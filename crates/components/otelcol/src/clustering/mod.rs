@@ -1,5 +1,5 @@
 //! Stateful components in a cluster: each node forwards its input to the node that owns it, so that related
-//! data meets without a tier of load balancers (ADR 109).
+//! data meets without a tier of load balancers (docs/development/design/opentelemetry.md).
 //!
 //! One rule replaces handovers: a node that holds state of another owner sends it there.
 

@@ -1,4 +1,5 @@
-//! Gives each series that a component generates one writer, also while its owner changes (ADR 110).
+//! Gives each series that a component generates one writer, also while its owner changes
+//! (docs/development/design/opentelemetry.md).
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The totals of a connector's series, which follow their key to another node (ADR 110).
+//! The totals of a connector's series, which follow their key to another node
+//! (docs/development/design/opentelemetry.md).
 //!
 //! A total consists of the value that was last written and the increments since then. Increments from any
 //! node are added up. Of two written values, only the later one continues the series at the backend.

@@ -1,4 +1,5 @@
-//! Keeps the metrics of each resource in order across the nodes of a cluster (ADR 118).
+//! Keeps the metrics of each resource in order across the nodes of a cluster
+//! (docs/development/design/delivery.md).
 //!
 //! The data stays on the node that receives it. A resource exports rarely enough for the queues to take turns.
 

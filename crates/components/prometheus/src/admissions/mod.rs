@@ -1,5 +1,5 @@
 //! Keeps the admitted series of `series_limit` and `prometheus.limit` through crashes, restarts and moves
-//! whose handover lacks them (ADR 44).
+//! whose handover lacks them (docs/development/design/metrics.md).
 //!
 //! A limit implements [`Admissions`]. [`Checkpoints`] stores them on disk, and [`Recovery`] copies them to a
 //! peer. Admissions *wait* on a node that does not have their source, until the new owner's [`Fetcher`]

@@ -2,7 +2,8 @@
 //! connects it to the pipeline, the clock, the cluster and the disk.
 //!
 //! Without a `clustering` block, a node works alone until it or a peer of its sharing group has input that
-//! needs the other. A replica, or a node with only the series of its host, thus needs no majority (ADR 119).
+//! needs the other. A replica, or a node with only the series of its host, thus needs no majority
+//! (docs/development/design/metrics.md).
 
 mod arguments;
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! `prometheus.limit`: gives each value of a label a series budget, on one node or across a cluster.
 //!
 //! `source` decides which series pass, `accounts` tracks the budgets on this node, and `ledger` and `rounds`
-//! divide them between nodes (ADR 44). `admissions` and `pushed` keep the admitted series when their
-//! source changes its node, and `holders` when they change their source. `workloads` keeps a full budget fair.
+//! divide them between nodes (docs/development/design/metrics.md). `admissions` and `pushed` keep the
+//! admitted series when their source changes its node, and `holders` when they change their source.
+//! `workloads` keeps a full budget fair.
 
 mod accounts;
 mod admissions;

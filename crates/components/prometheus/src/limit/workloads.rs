@@ -1,5 +1,6 @@
 //! Keeps the part of a budget that each workload has been using, so that a neighbor cannot take it during a
-//! rollout (ADR 44). This module does no I/O. Times are milliseconds on the limiter's clock.
+//! rollout (docs/development/design/metrics.md). This module does no I/O. Times are milliseconds on the
+//! limiter's clock.
 //!
 //! A workload's *baseline* is the number of series that it has needed lately. What it releases below the
 //! baseline is *reserved* for it. While old and new pods overlap, the new ones can *borrow* up to the

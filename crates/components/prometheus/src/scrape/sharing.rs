@@ -1,4 +1,5 @@
-//! Decides with which nodes of a cluster a scrape shares each of its targets (ADR 117).
+//! Decides with which nodes of a cluster a scrape shares each of its targets
+//! (docs/development/design/cluster.md).
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! `pyroscope.ebpf`: CPU profiles of local processes. Despite its name, it uses perf events and unwinds
-//! stacks in user space (`docs/development/adr/0047-process-profilers.md`).
+//! stacks in user space (`docs/development/design/logs.md#profiles`).
 
 mod address_space;
 mod arguments;

@@ -1,5 +1,5 @@
 //! `pyroscope.java`: profiles local JVMs by loading async-profiler into them
-//! (`docs/development/adr/0047-process-profilers.md`).
+//! (`docs/development/design/logs.md#profiles`).
 
 mod arguments;
 mod attach;

@@ -53,7 +53,7 @@ const REPLACE_THRESHOLD_EIGHTHS: usize = 7;
 /// and encoding it takes little time beside its scrape.
 const MIN_TEMPLATE_ROWS: usize = 256;
 /// A template takes the same memory at any scrape interval, but saves CPU time in proportion to the scrapes.
-/// Targets with at least this interval, in milliseconds, get none (ADR 112).
+/// Targets with at least this interval, in milliseconds, get none (docs/development/design/metrics.md).
 const SLOW_INTERVAL_MS: i64 = 20_000;
 
 /// The protobuf message of a request.

@@ -1,5 +1,6 @@
 //! Copies the targets that remain after a spike, so that the allocator can return the pages over which they
-//! are scattered (ADR 104). The set is copied at once, and the state of each target before its next scrape.
+//! are scattered (docs/development/design/memory.md). The set is copied at once, and the state of each target
+//! before its next scrape.
 
 use std::sync::atomic::Ordering::Relaxed;
 

@@ -1,5 +1,5 @@
 //! Lets discovery components with equal arguments share their refreshes, because the rate limits of a cloud
-//! apply to the whole account (`docs/development/adr/0101-retries-and-shared-discovery.md`).
+//! apply to the whole account (`docs/development/design/metrics.md#discovery`).
 //!
 //! No component owns a group. The first one that is due performs the refresh, and the others adopt its
 //! result, so any of them can stop or get new arguments.

@@ -1,4 +1,5 @@
-//! Decides which failures reject a reload (`docs/development/adr/0007-validation-before-load.md`).
+//! Decides which failures reject a reload
+//! (`docs/development/design/configuration.md#validation-before-a-load`).
 
 use std::collections::HashSet;
 use std::sync::Arc;

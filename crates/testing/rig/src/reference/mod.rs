@@ -2,7 +2,7 @@
 //! whose items name their origin, and a check that each item arrives once with the labels of its own pod.
 //!
 //! The fleet lists what it has emitted in a [`Manifest`], each destination stores into a [`Ledger`], and a
-//! [`Report`] compares the two. See `docs/development/reference-installation.md`.
+//! [`Report`] compares the two. See `docs/development/system-tests.md#the-reference-installation`.
 
 mod application;
 mod arrivals;

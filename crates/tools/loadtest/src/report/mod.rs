@@ -1,6 +1,6 @@
 //! The report of a scenario: expected and received data and guarantee checks per step and in total, and the
-//! cost of each node. It serializes to JSON (see docs/development/load-test-reports.md), and `table`
-//! renders it as text.
+//! cost of each node. It serializes to JSON (see docs/reference/load-test-formats.md#load-test-report), and
+//! `table` renders it as text.
 
 mod counts;
 mod evaluate;

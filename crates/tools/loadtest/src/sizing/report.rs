@@ -24,7 +24,8 @@ struct JobTraffic {
     traffic: Traffic,
 }
 
-/// What a configuration needs for a fleet. docs/development/load-test-reports.md describes its JSON.
+/// What a configuration needs for a fleet. docs/reference/load-test-formats.md#load-test-report describes its
+/// JSON.
 #[derive(Clone, Debug, Serialize)]
 pub struct SizingReport {
     pub(super) config: String,

@@ -1,5 +1,5 @@
 //! `/api/v1/cluster/cardinality`: the series of all nodes by job, target, metric and label, and the
-//! rules that reduce them (`docs/development/adr/0043-cardinality-is-counted-on-demand.md`).
+//! rules that reduce them (`docs/development/design/metrics.md#cardinality-and-usage`).
 
 pub(crate) mod inventory;
 mod report;

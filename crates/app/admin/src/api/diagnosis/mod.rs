@@ -1,5 +1,5 @@
 //! `/api/v1/explain`: follows metrics, logs or spans from their source to the receiver
-//! (`docs/development/adr/0113-explain-observes-on-demand.md`).
+//! (`docs/development/design/diagnostics.md#explain`).
 
 mod discovery;
 mod exporter;

@@ -1,5 +1,5 @@
 //! Lists of label sets in trees of shared immutable chunks. They limit the work for a changed list of targets
-//! to the targets that changed (ADR 40).
+//! to the targets that changed (docs/development/design/metrics.md).
 
 mod cache;
 mod mapped;

@@ -1,4 +1,5 @@
-//! The SSH transport. The machine's `ssh` carries the Git protocol, as it does for `git` (ADR 23).
+//! The SSH transport. The machine's `ssh` carries the Git protocol, as it does for `git`
+//! (docs/development/design/configuration.md).
 
 use std::fs;
 use std::io::{self, Write};

@@ -1,5 +1,5 @@
 //! Forwards pushed samples to the node that owns their source, so that one queue has each series in order
-//! (ADR 118).
+//! (docs/development/design/delivery.md).
 //!
 //! Nodes need not agree on the owner. Any node accepts any source, and `ordering` makes queues that have
 //! samples of one source take turns. Forwarding keeps those turns rare.

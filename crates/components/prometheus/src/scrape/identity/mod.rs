@@ -1,4 +1,5 @@
-//! Keeps the cluster identity of a target stable while its configuration changes node by node (ADR 34).
+//! Keeps the cluster identity of a target stable while its configuration changes node by node
+//! (docs/development/design/cluster.md).
 //!
 //! Nodes own targets by *claim*: a domain and a key. A target's *natural claim* is its component's ID and the
 //! hash of its URL and job. A change that keeps the target's series but not its natural claim would give the

@@ -1,4 +1,5 @@
-//! The encoding of requests to the coordinator and of its responses. ADR 34 describes the format.
+//! The encoding of requests to the coordinator and of its responses. docs/development/formats.md#claims
+//! describes the format.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Compresses a year of events into one run of the reference installation, and finds what they leave behind.
 //!
 //! The first node of each collector is never restarted. It is measured while it is fresh, and again with the
-//! same load after the events and a quiet period. See `docs/development/endurance.md`.
+//! same load after the events and a quiet period. See `docs/development/system-tests.md#endurance`.
 
 mod events;
 mod report;

@@ -22,7 +22,7 @@ const LISTED_PODS: usize = 10;
 const LISTED_COMPONENTS: usize = 3;
 const MIB: f64 = (1 << 20) as f64;
 
-/// The result of a run. `docs/development/endurance.md` describes its JSON form.
+/// The result of a run. `docs/development/system-tests.md#endurance` describes its JSON form.
 #[derive(Clone, Debug, Serialize)]
 pub struct YearReport {
     /// Whether all usage is within its limit, and the pods were delivered.

@@ -1,5 +1,5 @@
 //! Diagnoses logs and traces. Every node observes its pipeline for a few seconds, and the node that has the
-//! request follows the observations (`docs/development/adr/0113-explain-observes-on-demand.md`).
+//! request follows the observations (`docs/development/design/diagnostics.md#explain`).
 
 pub(super) mod drops;
 mod observation;

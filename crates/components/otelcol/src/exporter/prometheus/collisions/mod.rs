@@ -1,5 +1,5 @@
 //! Gives resources without `service.instance.id` an `instance` once two of them write the same series
-//! (ADR 110). Until then, the series of their job keep their labels.
+//! (docs/development/design/opentelemetry.md). Until then, the series of their job keep their labels.
 
 mod colliding;
 mod job;
