@@ -1,6 +1,5 @@
 """Starts the programs that are compared, each with its own directory, addresses and receiver."""
 
-import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -8,9 +7,6 @@ from pathlib import Path
 
 from support.process import Process, Workspace, fetch, free_address
 from support.receiver import Receiver, Route
-
-# The arguments of a configuration block, or a YAML mapping.
-Settings = Mapping[str, object]
 
 
 class Dialect(Enum):
@@ -46,20 +42,6 @@ class Feed:
         """Counts one operation."""
         self.operations += 1
         self.items += items
-
-
-def block(header: str, arguments: Settings, *lines: str) -> str:
-    """Formats a block of Alloy's syntax. The lines are child blocks, or arguments that have expressions."""
-
-    def literal(value: object) -> str:
-        if isinstance(value, dict):
-            return "{" + ", ".join(f"{json.dumps(key)} = {literal(item)}" for key, item in value.items()) + "}"
-        if isinstance(value, list):
-            return "[" + ", ".join(map(literal, value)) + "]"
-        return json.dumps(value)
-
-    assignments = (f"{name} = {literal(value)}" for name, value in arguments.items())
-    return "\n".join([header + " {", *assignments, *lines, "}\n"])
 
 
 class Agent:

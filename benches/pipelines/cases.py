@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 
-from agents import Agent, Dialect, Settings, block
+from agents import Agent, Dialect
 from loads import (
     PROMETHEUS_START_SECONDS,
     Context,
@@ -19,6 +19,7 @@ from loads import (
 from measurement import Result, Schedule, measure
 from metrics import MAX_SUBSYSTEMS, PREFIX, Change, Exposition
 from options import Options
+from support.alloy import Settings, block
 from support.process import Workspace
 from support.receiver import Route
 

@@ -2,11 +2,12 @@
 
 import math
 
-from agents import Agent, Dialect, block
+from agents import Agent, Dialect
 from cases import TYPICAL_RULES
 from loads import Context, Targets
 from measurement import Result, Schedule, measure
 from options import Options
+from support.alloy import block
 from support.process import Workspace
 from support.receiver import Route
 

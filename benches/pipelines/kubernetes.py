@@ -5,8 +5,8 @@ import urllib.parse
 from collections.abc import Mapping
 from pathlib import Path
 
-from agents import Settings
 from pods import CONTAINER, REPLICA_SET_HASH, Pod
+from support.alloy import Settings
 from support.process import Workspace
 from support.server import response, serve, unfinished_response
 

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from agents import Agent, Dialect, Settings, block
+from agents import Agent, Dialect
 from events import otlp_records
 from metrics import (
     Application,
@@ -25,6 +25,7 @@ from sources import (
     serve_target,
     write_logs,
 )
+from support.alloy import Settings, block
 from support.process import Workspace
 from support.receiver import Route
 

@@ -8,7 +8,6 @@ import argparse
 import fnmatch
 import functools
 import json
-import resource
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -20,7 +19,13 @@ import report
 from agents import Dialect, Program
 from measurement import Result
 from options import Options
-from support.process import Workspace, executable, open_workspace, version
+from support.process import (
+    Workspace,
+    executable,
+    open_workspace,
+    raise_file_limit,
+    version,
+)
 
 Benchmark = Callable[[Options, Workspace], list[Result]]
 
@@ -112,8 +117,7 @@ def main() -> None:
         arguments.directory.mkdir(parents=True)
 
     # Each pod has a listener, a connection and a file.
-    _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
+    raise_file_limit()
 
     columns = COLUMNS[arguments.mode]
     print(report.header(columns), flush=True)

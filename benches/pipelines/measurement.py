@@ -2,7 +2,6 @@
 
 import copy
 import statistics
-import subprocess
 import time
 from collections import Counter
 from collections.abc import Sequence
@@ -12,10 +11,8 @@ from typing import NamedTuple
 
 from agents import Agent
 from delivery import estimate
-from support.process import sleep_until
+from support.process import record_profiles, sleep_until
 from support.receiver import Route
-
-PROFILE_SECONDS = 10
 
 
 class Schedule(NamedTuple):
@@ -133,19 +130,6 @@ class _Window:
         )
 
 
-def _record_profiles(case: str, agents: Sequence[Agent], directory: Path) -> None:
-    directory.mkdir(parents=True, exist_ok=True)
-
-    recorders = []
-    for agent in agents:
-        output = directory / f"{case}-{agent.workspace.directory.name}.perf"
-        command = ["perf", "record", "--quiet", "--no-buildid-cache", "-g", f"--output={output}", f"--pid={agent.process.pid}"]
-        recorders.append(subprocess.Popen([*command, "--", "sleep", str(PROFILE_SECONDS)]))
-
-    for recorder in recorders:
-        recorder.wait()
-
-
 def measure(case: str, agents: Sequence[Agent], schedule: Schedule, profiles: Path | None) -> list[Result]:
     """Returns a result for each agent. With a directory for profiles, `perf` runs after the window."""
     time.sleep(schedule.warm_up_seconds)
@@ -162,5 +146,6 @@ def measure(case: str, agents: Sequence[Agent], schedule: Schedule, profiles: Pa
         window.close()
 
     if profiles:
-        _record_profiles(case, [agent for agent in agents if agent.program.name == "collector"], profiles)
+        collectors = (agent for agent in agents if agent.program.name == "collector")
+        record_profiles({f"{case}-{agent.workspace.directory.name}": agent.process for agent in collectors}, profiles)
     return [window.result(case, schedule.tolerance) for window in windows]

@@ -4,6 +4,7 @@ import argparse
 import http.client
 import os
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 START_TIMEOUT_SECONDS = 120
+PROFILE_SECONDS = 10
 
 
 class Address(NamedTuple):
@@ -71,6 +73,12 @@ def version(program: Path) -> str:
     """Returns the first line that `--version` prints."""
     output = subprocess.run([program, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
     return output.stdout.partition("\n")[0]
+
+
+def raise_file_limit() -> None:
+    """Lets this process and its children open as many files as the hard limit allows."""
+    _, max_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (max_files, max_files))
 
 
 def memory_mib(pid: int, field: str) -> float:
@@ -152,6 +160,19 @@ class Process:
                     counts[thread.name] = int(found[1])
 
         return counts
+
+
+def record_profiles(processes: Mapping[str, Process], directory: Path) -> None:
+    """Runs `perf` on the processes at the same time, and names each file after the process's key."""
+    directory.mkdir(parents=True, exist_ok=True)
+
+    recorders = []
+    for name, process in processes.items():
+        command = ["perf", "record", "--quiet", "--no-buildid-cache", "-g", f"--output={directory / name}.perf", f"--pid={process.pid}"]
+        recorders.append(subprocess.Popen([*command, "--", "sleep", str(PROFILE_SECONDS)]))
+
+    for recorder in recorders:
+        recorder.wait()
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,5 @@
-//! Lints Python scripts with Ruff and mypy, and shell scripts with ShellCheck.
+//! Lints Python scripts with Ruff and mypy, shell scripts with ShellCheck, and Go programs with
+//! `gofmt` and `go vet`.
 //!
 //! The check reads the working tree and not Git, because a checkout may have no history.
 
@@ -6,13 +7,17 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::{run, tools};
 
 /// The scripts that predate this check, one path per line. Do not add to the list.
 const EXEMPT: &str = include_str!("exempt.txt");
+
+/// The Go programs that are modules of their own. Other Go files are fixtures of tests.
+const GO_MODULES: &[&str] = &["benches/signals/load"];
 
 /// Directories with the output of builds and runs.
 const OUTPUT_DIRECTORIES: &[&str] = &["corpus", "data-alloy", "data-collector", "node_modules", "target"];
@@ -56,7 +61,16 @@ pub fn check() -> Result<()> {
         lint("mypy", MYPY_ARGUMENTS, program)?;
     }
 
-    lint("shellcheck", SHELLCHECK_ARGUMENTS, &paths_in(&scripts, Language::Shell))
+    lint("shellcheck", SHELLCHECK_ARGUMENTS, &paths_in(&scripts, Language::Shell))?;
+
+    GO_MODULES.iter().try_for_each(|module| lint_go(&run::root().join(module)))
+}
+
+fn lint_go(module: &Path) -> Result<()> {
+    let unformatted = run::output(Command::new("gofmt").arg("-l").arg(module))?;
+    ensure!(unformatted.trim().is_empty(), "run `gofmt -w` on these files:\n{unformatted}");
+
+    run::succeed(Command::new("go").args(["vet", "."]).current_dir(module))
 }
 
 fn lint(linter: &str, arguments: &[&str], paths: &[&Path]) -> Result<()> {

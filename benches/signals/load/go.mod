@@ -1,0 +1,5 @@
+module load
+
+go 1.24
+
+require github.com/klauspost/compress v1.19.1
