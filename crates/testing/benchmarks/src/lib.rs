@@ -5,9 +5,8 @@ mod aggregation;
 mod cases;
 mod compare;
 mod discovery;
+mod kafka;
 mod kubernetes;
-mod logs;
-mod otlp;
 mod outage;
 mod pods;
 mod program;
@@ -22,9 +21,8 @@ pub use compare::{CompareError, CompareOptions, Measurement, measure_scraping};
 pub use discovery::{
     DiscoveryAgent, DiscoveryLoad, DiscoveryMeasurement, DiscoverySource, measure_discovery,
 };
+pub use kafka::{KafkaAgent, KafkaLoad, compare_kafka};
 pub use kubernetes::{Behavior, Kind};
-pub use logs::{LogAgent, LogLoad, compare_logs};
-pub use otlp::{OtlpAgent, OtlpLoad, compare_otlp};
 pub use outage::{OutageMeasurement, measure_outage};
 pub use program::until_interrupted;
 pub use report::{Report, ReportOptions};

@@ -1,15 +1,13 @@
-//! Measures the cost of receiving OTLP over HTTP or from Kafka and forwarding it.
+//! Measures the cost of consuming log records from Kafka and exporting them with OTLP.
 
 use std::collections::BTreeSet;
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use clap::{Args, ValueEnum};
-use flate2::read::GzDecoder;
+use clap::Args;
 use futures_util::future::join_all;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, Full};
@@ -17,7 +15,7 @@ use hyper::body::Incoming;
 use hyper_util::client::legacy::Client as PooledClient;
 use hyper_util::rt::TokioExecutor;
 use loadtest::stats::ProcessStats;
-use otlp::{Kind, Part, RequestWriter, ScopeGroupWriter, Severity, SpanKind, Telemetry};
+use otlp::{Kind, Part, RequestWriter, ScopeGroupWriter, Severity, Telemetry};
 use process_kit::http::{Handler, HttpResponse, LOOPBACK, Server, text};
 use process_kit::port::PortReservation;
 use process_kit::process::{Process, Signal};
@@ -47,12 +45,9 @@ const BACKLOG_ROUNDS: usize = 7;
 /// With fewer brokers, a client that waits for all of them in each round looks faster than it is.
 const MIN_KAFKA_BROKERS: usize = 3;
 
-/// The load of spans or log records.
+/// The load of log records.
 #[derive(Debug, Args)]
-pub struct OtlpLoad {
-    /// The cases to run.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "batched-logs,logs,edited-logs,spans")]
-    cases: Vec<OtlpCase>,
+pub struct KafkaLoad {
     /// The duration of the phase at maximum speed, in seconds.
     #[arg(long, default_value_t = 5)]
     burst_seconds: u64,
@@ -62,20 +57,19 @@ pub struct OtlpLoad {
     /// The duration of the steady phase, in seconds.
     #[arg(long, default_value_t = 15)]
     seconds: u64,
-    /// A broker of a running Kafka cluster, for the case `kafka-logs`. The cluster must have at least three
-    /// brokers, and create topics with a partition on each, as `tests/compat/servers/kafka-cluster` does.
+    /// A broker of a running Kafka cluster. The cluster must have at least three brokers, and create topics
+    /// with a partition on each, as `tests/compat/servers/kafka-cluster` does.
     #[arg(long, value_name = "HOST:PORT")]
-    kafka_broker: Option<String>,
+    broker: String,
 }
 
 /// The measured cost.
 #[derive(Debug, Serialize)]
-struct OtlpMeasurement {
+struct KafkaMeasurement {
     agent: String,
-    case: &'static str,
     /// The CPU time per item at maximum speed.
     cpu_us_per_item: f64,
-    /// The median time to consume a backlog from Kafka. Zero in the other cases.
+    /// The median time to consume a backlog.
     backlog_us_per_item: f64,
     cores_at_rate: f64,
     rss_bytes_at_rate: u64,
@@ -85,104 +79,55 @@ struct OtlpMeasurement {
     delivered: f64,
 }
 
-/// The signal and the processing applied to it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum OtlpCase {
-    /// Log records that are batched and exported with gzip. The other cases export without compression.
-    BatchedLogs,
-    /// Log records, unmodified.
-    Logs,
-    /// Log records that get an attribute.
-    EditedLogs,
-    /// Spans, unmodified.
-    Spans,
-    /// Log records that are consumed from Kafka. Requires `--kafka-broker`.
-    KafkaLogs,
-}
-
-impl OtlpCase {
-    const fn name(self) -> &'static str {
-        match self {
-            Self::BatchedLogs => "Logs, batched with gzip",
-            Self::Logs => "Logs",
-            Self::EditedLogs => "Logs, one attribute added",
-            Self::Spans => "Spans",
-            Self::KafkaLogs => "Logs from Kafka",
-        }
-    }
-
-    const fn compression(self) -> &'static str {
-        if matches!(self, Self::BatchedLogs) { "gzip" } else { "none" }
-    }
-
-    const fn signal(self) -> &'static str {
-        if matches!(self, Self::Spans) { "traces" } else { "logs" }
-    }
-
-    /// A request with items of 300 bytes.
-    fn request(self) -> Bytes {
-        let mut out = Vec::new();
-        RequestWriter::new(&mut out).resource_group(|group| {
-            group.resource(|resource| {
-                resource.attribute("service.name", &"shop".into());
-                resource.attribute("host.name", &"node-1".into());
-                resource.attribute("service.version", &"1.2".into());
-            });
-            group.scope_group(|group| {
-                group.scope(|scope| scope.name("bench"));
-                (0..ITEMS_PER_REQUEST).for_each(|number| self.write_item(number, group));
-            });
+/// A request with items of 300 bytes.
+fn request() -> Bytes {
+    let mut out = Vec::new();
+    RequestWriter::new(&mut out).resource_group(|group| {
+        group.resource(|resource| {
+            resource.attribute("service.name", &"shop".into());
+            resource.attribute("host.name", &"node-1".into());
+            resource.attribute("service.version", &"1.2".into());
         });
-        out.into()
-    }
-
-    fn write_item(self, number: u64, group: &mut ScopeGroupWriter<'_>) {
-        let time = 1_700_000_000_000_000_000 + number;
-        let path = format!("/api/v1/items/{}", number * 7919 % 100_000);
-        let attributes = [
-            ("http.request.method", "GET"),
-            ("url.path", &path),
-            ("http.response.status_code", "200"),
-            ("user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)"),
-            ("client.address", "192.0.2.17"),
-        ];
-
-        if self == Self::Spans {
-            group.span(|span| {
-                span.trace_id(&(u128::from(number) << 64 | 7).to_be_bytes());
-                span.span_id(&(number + 1).to_be_bytes());
-                span.name("GET /api/v1/items");
-                span.kind(SpanKind::SERVER);
-                span.start_time(time);
-                span.end_time(time + 5_000_000);
-                attributes.into_iter().for_each(|(key, value)| span.attribute(key, &value.into()));
-            });
-        } else {
-            group.log_record(|record| {
-                record.time(time);
-                record.severity(Severity::INFO);
-                record.severity_text("INFO");
-                record.body(&"request handled within its time".into());
-                attributes.into_iter().for_each(|(key, value)| record.attribute(key, &value.into()));
-            });
-        }
-    }
+        group.scope_group(|group| {
+            group.scope(|scope| scope.name("bench"));
+            (0..ITEMS_PER_REQUEST).for_each(|number| write_record(number, group));
+        });
+    });
+    out.into()
 }
 
-/// An agent that forwards OTLP data.
+fn write_record(number: u64, group: &mut ScopeGroupWriter<'_>) {
+    let time = 1_700_000_000_000_000_000 + number;
+    let path = format!("/api/v1/items/{}", number * 7919 % 100_000);
+    let attributes = [
+        ("http.request.method", "GET"),
+        ("url.path", &path),
+        ("http.response.status_code", "200"),
+        ("user_agent.original", "Mozilla/5.0 (X11; Linux x86_64)"),
+        ("client.address", "192.0.2.17"),
+    ];
+
+    group.log_record(|record| {
+        record.time(time);
+        record.severity(Severity::INFO);
+        record.severity_text("INFO");
+        record.body(&"request handled within its time".into());
+        attributes.into_iter().for_each(|(key, value)| record.attribute(key, &value.into()));
+    });
+}
+
+/// An agent that consumes from Kafka.
 #[derive(Clone, Debug)]
-pub struct OtlpAgent {
+pub struct KafkaAgent {
     name: &'static str,
     binary: PathBuf,
-    /// Builds the configuration from the case, the listen port and the sink URL.
-    configuration: fn(OtlpCase, u16, &str) -> String,
     /// Builds the configuration of a Kafka consumer from the broker, the topic and the sink URL.
-    kafka_configuration: fn(&str, &str, &str) -> String,
+    configuration: fn(&str, &str, &str) -> String,
     /// Builds the arguments from the agent's directory, its configuration file and a free port.
     arguments: fn(&Path, &str, u16) -> Vec<String>,
 }
 
-impl OtlpAgent {
+impl KafkaAgent {
     /// The collector.
     #[must_use]
     pub fn collector(binary: &Path) -> Self {
@@ -190,7 +135,6 @@ impl OtlpAgent {
             name: "collector",
             binary: binary.to_owned(),
             configuration: alloy_configuration,
-            kafka_configuration: alloy_kafka_configuration,
             arguments: run_arguments,
         }
     }
@@ -207,15 +151,13 @@ impl OtlpAgent {
         }
     }
 
-    /// The OpenTelemetry Collector, with the receiver `otlp` and the exporter `otlp_http`. Adding an
-    /// attribute also requires the processor `attributes`, and the Kafka case the receiver `kafka`.
+    /// The OpenTelemetry Collector, with the receiver `kafka` and the exporter `otlp_http`.
     #[must_use]
     pub fn otelcol(binary: &Path) -> Self {
         Self {
             name: "otelcol",
             binary: binary.to_owned(),
             configuration: otelcol_configuration,
-            kafka_configuration: otelcol_kafka_configuration,
             arguments: |_, file, _| vec!["--config".to_owned(), file.to_owned()],
         }
     }
@@ -230,46 +172,7 @@ fn run_arguments(dir: &Path, file: &str, port: u16) -> Vec<String> {
     ]
 }
 
-fn alloy_configuration(case: OtlpCase, port: u16, sink: &str) -> String {
-    let (signal, compression) = (case.signal(), case.compression());
-    let output = |component: &str| format!("output {{\n{signal} = [{component}.input]\n}}\n");
-    let to_exporter = output("otelcol.exporter.otlphttp.out");
-    let processor = |name: &str, body: &str| {
-        let block = format!("otelcol.processor.{name} \"a\" {{\n{body}{to_exporter}}}\n");
-        (block, output(&format!("otelcol.processor.{name}.a")))
-    };
-    let (processor_block, receiver_output) = match case {
-        OtlpCase::BatchedLogs => processor("batch", ""),
-        OtlpCase::EditedLogs => {
-            processor("attributes", "action {\nkey = \"env\"\nvalue = \"prod\"\naction = \"upsert\"\n}\n")
-        }
-        OtlpCase::Logs | OtlpCase::Spans | OtlpCase::KafkaLogs => (String::new(), to_exporter.clone()),
-    };
-    format!(
-        "otelcol.receiver.otlp \"in\" {{\nhttp {{\nendpoint = \"127.0.0.1:{port}\"\n}}\n{receiver_output}}}\n\
-         {processor_block}otelcol.exporter.otlphttp \"out\" {{\n\
-         client {{\nendpoint = \"{sink}\"\ncompression = \"{compression}\"\n}}\n}}\n"
-    )
-}
-
-fn otelcol_configuration(case: OtlpCase, port: u16, sink: &str) -> String {
-    let (signal, compression) = (case.signal(), case.compression());
-    // A distribution rejects the definition of a processor that it lacks, even if no pipeline uses it.
-    let (definitions, processors) = if case == OtlpCase::EditedLogs {
-        ("processors: {attributes: {actions: [{key: env, value: prod, action: upsert}]}}\n", "attributes")
-    } else {
-        ("", "")
-    };
-    let batch = if case == OtlpCase::BatchedLogs { ", sending_queue: {batch: {}}" } else { "" };
-    format!(
-        "receivers: {{otlp: {{protocols: {{http: {{endpoint: \"127.0.0.1:{port}\"}}}}}}}}\n{definitions}\
-         exporters: {{otlp_http: {{endpoint: \"{sink}\", compression: {compression}{batch}}}}}\n\
-         service:\n  telemetry: {{metrics: {{level: none}}}}\n  pipelines:\n    \
-         {signal}: {{receivers: [otlp], processors: [{processors}], exporters: [otlp_http]}}\n"
-    )
-}
-
-fn alloy_kafka_configuration(broker: &str, topic: &str, sink: &str) -> String {
+fn alloy_configuration(broker: &str, topic: &str, sink: &str) -> String {
     format!(
         "otelcol.receiver.kafka \"in\" {{\nbrokers = [\"{broker}\"]\nprotocol_version = \"2.4.0\"\n\
          group_id = \"{topic}\"\ninitial_offset = \"earliest\"\nsession_timeout = \"60s\"\n\
@@ -280,7 +183,7 @@ fn alloy_kafka_configuration(broker: &str, topic: &str, sink: &str) -> String {
     )
 }
 
-fn otelcol_kafka_configuration(broker: &str, topic: &str, sink: &str) -> String {
+fn otelcol_configuration(broker: &str, topic: &str, sink: &str) -> String {
     format!(
         "receivers: {{kafka: {{brokers: [\"{broker}\"], group_id: {topic}, initial_offset: earliest, \
          session_timeout: 60s, logs: {{topics: [{topic}]}}}}}}\n\
@@ -321,23 +224,14 @@ struct Sink(AtomicU64);
 
 impl Handler for Sink {
     async fn handle(&self, request: Request<Incoming>) -> HttpResponse {
-        let is_gzip = request.headers().get(header::CONTENT_ENCODING).is_some_and(|name| name == "gzip");
-        let mut body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
-        if is_gzip {
-            let mut plain = Vec::new();
-            if GzDecoder::new(&body[..]).read_to_end(&mut plain).is_err() {
-                return text(StatusCode::BAD_REQUEST, "invalid gzip body");
-            }
-            body = plain.into();
-        }
+        let body = request.into_body().collect().await.map(|body| body.to_bytes()).unwrap_or_default();
         self.0.fetch_add(count_items(body), Ordering::Relaxed);
         text(StatusCode::OK, "")
     }
 }
 
-/// Counts the spans or log records of a request. Validating it would take CPU time from the measured agent.
+/// Counts the log records of a request. Validating it would take CPU time from the measured agent.
 fn count_items(request: Bytes) -> u64 {
-    // Both signals nest their items in the same way, so the kind does not matter.
     let telemetry = Telemetry::from_part(Kind::Logs, Part { bytes: request, ..Part::default() });
     telemetry.scopes().flat_map(|scope| scope.encoded_items()).count() as u64
 }
@@ -351,19 +245,14 @@ struct Driver {
     sink: Arc<Sink>,
     sent: u64,
     backlog_us_per_item: f64,
-    _producer: Option<Process>,
+    _producer: Process,
     _server: Server,
     _dir: TempDir,
 }
 
 impl Driver {
     /// Starts an agent and waits until it has forwarded one request. `collector` is the Kafka producer.
-    async fn start(
-        agent: &OtlpAgent,
-        case: OtlpCase,
-        load: &OtlpLoad,
-        collector: &Path,
-    ) -> Result<Self, String> {
+    async fn start(agent: &KafkaAgent, load: &KafkaLoad, collector: &Path) -> Result<Self, String> {
         let io_error = |error: std::io::Error| error.to_string();
         let dir = tempfile::tempdir().map_err(io_error)?;
         let sink = Arc::new(Sink::default());
@@ -373,14 +262,9 @@ impl Driver {
         let [port, admin_port, producer_port] = reservations.each_ref().map(PortReservation::number);
         let file = dir.path().join("configuration");
         let sink_url = format!("http://{}", server.address());
-        let (configuration, producer) = if case == OtlpCase::KafkaLogs {
-            let broker = load.kafka_broker.as_deref().ok_or("the case kafka-logs requires --kafka-broker")?;
-            let topic = format!("bench-{}-{port}", std::process::id());
-            let producer = start_producer(collector, dir.path(), [port, producer_port], broker, &topic)?;
-            ((agent.kafka_configuration)(broker, &topic, &sink_url), Some(producer))
-        } else {
-            ((agent.configuration)(case, port, &sink_url), None)
-        };
+        let topic = format!("bench-{}-{port}", std::process::id());
+        let producer = start_producer(collector, dir.path(), [port, producer_port], &load.broker, &topic)?;
+        let configuration = (agent.configuration)(&load.broker, &topic, &sink_url);
         std::fs::write(&file, configuration).map_err(io_error)?;
         let mut command = Command::new(&agent.binary);
         command.args((agent.arguments)(dir.path(), &file.display().to_string(), admin_port));
@@ -388,8 +272,8 @@ impl Driver {
         let mut driver = Self {
             process: process.map_err(|error| error.to_string())?,
             client: PooledClient::builder(TokioExecutor::new()).build_http(),
-            url: format!("http://127.0.0.1:{port}/v1/{}", case.signal()),
-            body: case.request(),
+            url: format!("http://127.0.0.1:{port}/v1/logs"),
+            body: request(),
             sink,
             sent: 0,
             backlog_us_per_item: 0.0,
@@ -406,9 +290,7 @@ impl Driver {
             sleep(Duration::from_millis(50)).await;
         }
         driver.wait_for_in_flight(0).await?;
-        if case == OtlpCase::KafkaLogs {
-            driver.check_brokers(producer_port).await?;
-        }
+        driver.check_brokers(producer_port).await?;
         Ok(driver)
     }
 
@@ -498,16 +380,13 @@ impl Driver {
 
 /// Starts an agent and sends items at maximum speed. Returns the agent and its CPU microseconds per item.
 async fn measure_burst(
-    agent: &OtlpAgent,
-    case: OtlpCase,
-    load: &OtlpLoad,
+    agent: &KafkaAgent,
+    load: &KafkaLoad,
     collector: &Path,
 ) -> Result<(Driver, f64), String> {
-    eprintln!("{}: {}: maximum speed for {} s", case.name(), agent.name, load.burst_seconds);
-    let mut driver = Driver::start(agent, case, load, collector).await?;
-    if case == OtlpCase::KafkaLogs {
-        driver.measure_backlogs().await?;
-    }
+    eprintln!("{}: maximum speed for {} s", agent.name, load.burst_seconds);
+    let mut driver = Driver::start(agent, load, collector).await?;
+    driver.measure_backlogs().await?;
     let (before, sent_before, started) = (driver.stats()?, driver.sent, Instant::now());
     while started.elapsed() < Duration::from_secs(load.burst_seconds) {
         driver.post().await?;
@@ -522,9 +401,8 @@ async fn measure_burst(
 /// Sends items at the steady rate to an agent that has completed [`measure_burst`].
 async fn measure_steady(
     burst: Result<(Driver, f64), String>,
-    case: OtlpCase,
-    load: &OtlpLoad,
-) -> Result<OtlpMeasurement, String> {
+    load: &KafkaLoad,
+) -> Result<KafkaMeasurement, String> {
     let (mut driver, cpu_us_per_item) = burst?;
     let (before, sent_before) = (driver.stats()?, driver.sent);
     let expected = (load.rate * load.seconds).div_ceil(ITEMS_PER_REQUEST) * ITEMS_PER_REQUEST;
@@ -540,9 +418,8 @@ async fn measure_steady(
     }
     let after = driver.stats()?;
     let delivered = (driver.sent - sent_before).saturating_sub(driver.in_flight());
-    Ok(OtlpMeasurement {
+    Ok(KafkaMeasurement {
         agent: driver.process.name().to_owned(),
-        case: case.name(),
         cpu_us_per_item,
         backlog_us_per_item: driver.backlog_us_per_item,
         cores_at_rate: (after.cpu_seconds - before.cpu_seconds) / load.seconds as f64,
@@ -555,27 +432,22 @@ async fn measure_steady(
 /// Measures agents that forward items to counting sinks. The phase at maximum speed saturates the CPU, so the
 /// agents run it one after the other. They run the steady phase concurrently. The first agent must be
 /// the collector, which also serves as the Kafka producer.
-pub async fn compare_otlp(agents: &[OtlpAgent], load: &OtlpLoad, options: &ReportOptions) -> Report {
+pub async fn compare_kafka(agents: &[KafkaAgent], load: &KafkaLoad, options: &ReportOptions) -> Report {
     let labels = agents.iter().map(|agent| options.label(agent.name, &agent.binary)).collect();
-    let mut report = Report::new(format!("OTLP over HTTP, {ITEMS_PER_REQUEST} items per request"), labels);
-    for &case in &load.cases {
-        let mut bursts = Vec::new();
-        for agent in agents {
-            bursts.push(measure_burst(agent, case, load, &agents[0].binary).await);
-        }
-        let (name, rate) = (case.name(), load.rate);
-        eprintln!("{name}: {rate} items per second for {} s", load.seconds);
-        let results = join_all(bursts.into_iter().map(|burst| measure_steady(burst, case, load))).await;
-        report.record(name, &results);
-        if case == OtlpCase::KafkaLogs {
-            report.cost(&format!("{name}: time per item of a backlog (µs)"), &results, |result| {
-                result.backlog_us_per_item
-            });
-        }
-        report.cost(&format!("{name}: CPU per item (µs)"), &results, |result| result.cpu_us_per_item);
-        report.cost(&format!("{name}: cores at {rate} items/s"), &results, |result| result.cores_at_rate);
-        report.cost(&format!("{name}: RSS (MiB)"), &results, |result| result.rss_bytes_at_rate as f64 / MIB);
-        report.delivery(&format!("{name}: items delivered"), &results, 1.0, |result| result.delivered);
+    let mut report = Report::new(format!("Logs from Kafka, {ITEMS_PER_REQUEST} items per request"), labels);
+    let mut bursts = Vec::new();
+    for agent in agents {
+        bursts.push(measure_burst(agent, load, &agents[0].binary).await);
     }
+
+    let rate = load.rate;
+    eprintln!("{rate} items per second for {} s", load.seconds);
+    let results = join_all(bursts.into_iter().map(|burst| measure_steady(burst, load))).await;
+    report.record("Logs from Kafka", &results);
+    report.cost("Time per item of a backlog (µs)", &results, |result| result.backlog_us_per_item);
+    report.cost("CPU per item (µs)", &results, |result| result.cpu_us_per_item);
+    report.cost(&format!("Cores at {rate} items/s"), &results, |result| result.cores_at_rate);
+    report.cost("RSS (MiB)", &results, |result| result.rss_bytes_at_rate as f64 / MIB);
+    report.delivery("Items delivered", &results, 1.0, |result| result.delivered);
     report
 }
