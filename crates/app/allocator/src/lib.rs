@@ -21,7 +21,7 @@ static ALLOCATOR: profiler::SamplingAllocator<ReleasingAllocator> =
 
 /// Disables transparent huge pages for the process, if the kernel supports the call. Small objects of many
 /// targets are scattered, so huge pages keep mostly unused 2 MiB regions resident. They cost 20% more memory
-/// to save 2% of CPU (docs/development/measurements.md).
+/// to save 2% of CPU.
 pub fn avoid_huge_pages() {
     #[cfg(target_os = "linux")]
     let _ = rustix::thread::disable_transparent_huge_pages(true);
