@@ -6,7 +6,7 @@ use component::DropRecorder;
 use model::{Content, ItemRef};
 use otlp::{DataPoint, Entry, Level, Otlp, ResourceGroup, Telemetry, Temporality};
 
-use super::rows::Row;
+use super::point::{Point, Row};
 use super::{Arguments, histogram};
 use crate::dropped::{copy_without_receipts, publish_entry};
 
@@ -42,8 +42,13 @@ fn unsupported_reason(entry: &Entry<'_>, arguments: &Arguments) -> Option<&'stat
     is_invalid.then_some(INVALID_BUCKETS)
 }
 
-/// Publishes the point of a row that is out of order. It has the name of the Prometheus metric.
-pub(super) fn publish_out_of_order(recorder: &DropRecorder<Otlp>, group: &ResourceGroup<'_>, row: &Row<'_>) {
+/// Publishes a point that is out of order, with the Prometheus name and the value of its first `row`.
+pub(super) fn publish_out_of_order(
+    recorder: &DropRecorder<Otlp>,
+    group: &ResourceGroup<'_>,
+    point: &Point<'_>,
+    row: Row,
+) {
     if !recorder.is_observed() {
         return;
     }
@@ -53,11 +58,11 @@ pub(super) fn publish_out_of_order(recorder: &DropRecorder<Otlp>, group: &Resour
     for (name, value) in resource.attributes().to_vec() {
         labels.push((Cow::Owned(name.into_owned()), Cow::Owned(value.to_text().into_owned())));
     }
-    for (name, value) in row.point.attributes().to_vec() {
+    for (name, value) in point.data().attributes().to_vec() {
         labels.push((Cow::Owned(name.into_owned()), Cow::Owned(value.to_text().into_owned())));
     }
 
-    let text = format!("{}{} {}", row.family.name, row.suffix, row.value);
-    let item = ItemRef { time: row.time, labels, metadata: &[], content: Content::Text(text.into()) };
+    let text = format!("{}{} {}", point.family.name, row.role.suffix(), row.value);
+    let item = ItemRef { time: point.time, labels, metadata: &[], content: Content::Text(text.into()) };
     recorder.publish_item(&item, OUT_OF_ORDER);
 }

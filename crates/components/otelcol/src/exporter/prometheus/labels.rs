@@ -9,7 +9,7 @@ use hashbrown::HashMap;
 use model::labels::METRIC_NAME;
 use model::{Labels, LabelsBuilder};
 
-use super::rows::{PointKey, Row};
+use super::point::{Point, Role};
 use crate::names;
 
 /// The label with the upper bound of a histogram's bucket.
@@ -57,7 +57,8 @@ fn last_values<'l, 'a: 'l>(pairs: impl Iterator<Item = &'l Label<'a>>) -> Labels
 /// points mostly have the same attribute keys, so only values are replaced.
 #[derive(Default)]
 pub(super) struct RowLabels<'a> {
-    point: Option<PointKey>,
+    /// The first row of the point.
+    point: Option<usize>,
     shared: Option<Rc<SharedLabels>>,
     /// Each attribute key of the point, with the index of its label unless a resource attribute overrides it.
     keys: Vec<(Cow<'a, str>, Option<usize>)>,
@@ -73,19 +74,19 @@ pub(super) struct RowLabels<'a> {
 
 impl<'a> RowLabels<'a> {
     /// Returns the labels of a row, sorted by name. The rows of a point must be passed in their order.
-    pub fn of(&mut self, row: &Row<'a>) -> impl Iterator<Item = (&str, &str)> + Clone {
-        if self.point != Some(row.point_key) {
-            self.start_point(row);
+    pub fn of(&mut self, point: &Point<'a>, role: Role) -> impl Iterator<Item = (&str, &str)> + Clone {
+        if self.point != Some(point.rows.start) {
+            self.start_point(point);
         }
 
         if let Some(index) = self.name_index {
             let name = &mut self.labels[index].1;
-            name.clone_from(&row.family.name);
-            name.push_str(row.suffix);
+            name.clone_from(&point.family.name);
+            name.push_str(role.suffix());
         }
 
         // Buckets and quantiles are the last rows of their point, so the label stays until the next point.
-        if let Some((name, number)) = row.extra_label
+        if let Some((name, number)) = role.label()
             && let Some(index) = self.extra_index.or_else(|| self.index(name))
         {
             let text = self.numbers.entry(number.to_bits()).or_insert_with(|| Decimal(number).to_string());
@@ -97,11 +98,11 @@ impl<'a> RowLabels<'a> {
         labels.filter(|(_, value)| !value.is_empty())
     }
 
-    fn start_point(&mut self, row: &Row<'a>) {
-        let shared = &row.family.labels;
-        let attributes = row.point.attributes().to_vec();
+    fn start_point(&mut self, point: &Point<'a>) {
+        let shared = &point.family.labels;
+        let attributes = point.data().attributes().to_vec();
         let keys = || attributes.iter().map(|(key, _)| key);
-        self.point = Some(row.point_key);
+        self.point = Some(point.rows.start);
 
         let has_same_names = self.shared.as_ref().is_some_and(|last| Rc::ptr_eq(last, shared))
             && keys().eq(self.keys.iter().map(|(key, _)| key));

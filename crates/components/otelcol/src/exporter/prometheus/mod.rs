@@ -8,6 +8,7 @@ mod histogram;
 mod labels;
 mod moved;
 mod order;
+mod point;
 mod rows;
 mod series;
 mod target_info;

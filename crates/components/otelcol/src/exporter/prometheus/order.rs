@@ -1,13 +1,13 @@
-//! Drops samples that are older than the latest sample of their series, which receivers would reject.
+//! Drops data points that are older than the latest point of their series, which receivers would reject.
 
 use std::time::{Duration, Instant};
 
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 
-use super::rows::Row;
+use super::point::Point;
 
-/// The maximum number of tracked series. Samples of further series are forwarded unchecked.
+/// The maximum number of tracked series, of which a histogram is one. Further series are forwarded unchecked.
 const MAX_SERIES: usize = 1_000_000;
 /// The memory of a tracked series in a half-empty hash table.
 const SERIES_BYTES: usize = 64;
@@ -17,27 +17,26 @@ const SERIES_BYTES: usize = 64;
 pub(super) struct LatestTimestamps(Mutex<HashMap<u64, (i64, Instant)>>);
 
 impl LatestTimestamps {
-    /// Removes the out-of-order rows, calls `on_drop` with each, and returns their number.
-    pub fn drop_out_of_order(&self, rows: &mut Vec<Row<'_>>, mut on_drop: impl FnMut(&Row<'_>)) -> usize {
-        let (before, now) = (rows.len(), Instant::now());
+    /// Removes the out-of-order points, and calls `on_drop` with each.
+    pub fn drop_out_of_order(&self, points: &mut Vec<Point<'_>>, mut on_drop: impl FnMut(&Point<'_>)) {
+        let now = Instant::now();
         let budget = memory::budget();
         let max_series =
             if budget.admits_state() { MAX_SERIES.min(budget.share(16) / SERIES_BYTES) } else { 0 };
         let mut series = self.0.lock();
-        rows.retain(|row| {
-            if let Some(latest) = series.get_mut(&row.identity) {
-                // A dropped row does not refresh the entry, so a timestamp in the far future expires.
-                if row.time < latest.0 {
-                    on_drop(row);
+        points.retain(|point| {
+            if let Some(latest) = series.get_mut(&point.identity) {
+                // A dropped point does not refresh the entry, so a timestamp in the far future expires.
+                if point.time < latest.0 {
+                    on_drop(point);
                     return false;
                 }
-                *latest = (row.time, now);
+                *latest = (point.time, now);
             } else if series.len() < max_series {
-                series.insert(row.identity, (row.time, now));
+                series.insert(point.identity, (point.time, now));
             }
             true
         });
-        before - rows.len()
     }
 
     /// Evicts the series that have had no forwarded sample for the duration `max_idle`.

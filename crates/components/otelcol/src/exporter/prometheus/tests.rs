@@ -249,6 +249,21 @@ fn point_older_than_latest_of_its_series_is_dropped() {
 }
 
 #[test]
+fn old_histogram_point_is_dropped_whole_and_apart_from_a_gauge_of_its_name() {
+    let gauge = r#"{"name":"d","gauge":{"dataPoints":[{"asInt":"1","timeUnixNano":"9000000"}]}}"#;
+    let histogram = r#"{"name":"d","histogram":{"aggregationTemporality":2,"dataPoints":[
+        {"count":"2","bucketCounts":["2"],"timeUnixNano":"2000000"},
+        {"count":"1","bucketCounts":["1","0"],"explicitBounds":[5],"timeUnixNano":"1000000"}]}}"#;
+
+    let expected = [
+        r#"{__name__="d", job="shop"} 1 9"#,
+        r#"{__name__="d_count", job="shop"} 2 2"#,
+        r#"{__name__="d_bucket", job="shop", le="+Inf"} 2 2"#,
+    ];
+    assert_eq!(samples(NO_INFO_LABELS, &request(&format!("{gauge},{histogram}"))), expected);
+}
+
+#[test]
 fn resource_labels_are_on_all_series_and_points_cannot_set_them() {
     let claim = |key: &str| format!(r#"{{"key":"{key}","value":{{"stringValue":"claimed"}}}}"#);
     let point = format!(r#"{{"asDouble":1,"attributes":[{},{}]}}"#, claim("node"), claim("team"));

@@ -8,10 +8,8 @@ use chunk_cache::PushCache;
 use component::{
     Bridge as _, Buffering, BuildError, DropRecorder, Fanout, Flush, HealthCell, Setup, Transform,
 };
-use model::Receipt;
 use model::flow::{Consume as _, Samples, Signal as _};
-use model::stale::STALE_NAN;
-use model::{Batch, Details};
+use model::{Batch, Receipt};
 use otlp::Temporality;
 use otlp::{Kind, Otlp, Part, ResourceGroup, Telemetry};
 use parking_lot::Mutex;
@@ -21,7 +19,7 @@ use self_metrics::LossCause;
 use super::collisions::{self, Collisions};
 use super::moved::Moved;
 use super::order::LatestTimestamps;
-use super::rows::{Resource, Row, Rows};
+use super::rows::{Resource, Rows};
 use super::target_info::TargetInfo;
 use super::{Arguments, Prometheus, dropped, series};
 use crate::clustering::{Clustering, Owners, Ownership, RouteBy, Routed, RoutingKey};
@@ -285,48 +283,14 @@ impl Converter {
             self.health.degraded(UNSUPPORTED);
         }
 
-        let Rows { mut rows, keys, .. } = rows;
-        self.drop_out_of_order(group, &mut rows);
-        let timestamp = rows.last()?.time;
-
-        let order = series::sorted_order(&rows, &keys);
-        let sorted = || order.iter().map(|index| &rows[*index as usize]);
-        let layout = Arc::new(series::layout(&self.chunks, &rows, &order));
-        let values: Arc<[f64]> =
-            sorted().map(|row| if row.is_stale { STALE_NAN } else { row.value }).collect();
-
-        let mut batch = Batch::new(resource.hash, layout, timestamp, values);
-        if rows.iter().any(|row| row.time != timestamp) {
-            batch.timestamps = Some(sorted().map(|row| row.time).collect());
-        }
-        Some(batch.with_details(take_details(&mut rows, &order)))
-    }
-
-    fn drop_out_of_order(&self, group: &ResourceGroup<'_>, rows: &mut Vec<Row<'_>>) {
-        let mut last_point = None;
-        let samples = self.latest.drop_out_of_order(rows, |row| {
-            // A histogram or summary has several consecutive rows, but is one dropped item.
-            if last_point.replace(row.point_key) != Some(row.point_key) {
-                self.recorder.count_loss(Kind::Metrics, 1, LossCause::Timestamp);
-                dropped::publish_out_of_order(&self.recorder, group, row);
-            }
+        let mut converted = rows.converted;
+        self.latest.drop_out_of_order(&mut converted.points, |point| {
+            self.out_of_order.inc_by(point.rows.len() as u64);
+            self.recorder.count_loss(Kind::Metrics, 1, LossCause::Timestamp);
+            dropped::publish_out_of_order(&self.recorder, group, point, converted.rows[point.rows.start]);
         });
-
-        self.out_of_order.inc_by(samples as u64);
+        series::batch(&self.chunks, resource.hash, converted)
     }
-}
-
-/// Moves the histograms, exemplars and start times out of the rows, and numbers them by this `order`.
-fn take_details(rows: &mut [Row<'_>], order: &[u32]) -> Details {
-    let (mut histograms, mut exemplars, mut created) = (Vec::new(), Vec::new(), Vec::new());
-
-    for (position, index) in (0_u32..).zip(order) {
-        let row = &mut rows[*index as usize];
-        histograms.extend(row.histogram.take().map(|histogram| (position, *histogram)));
-        exemplars.extend(row.exemplars.drain(..).map(|exemplar| (position, exemplar)));
-        created.extend(row.created.map(|created| (position, created)));
-    }
-    Details { histograms: histograms.into(), exemplars: exemplars.into(), created: created.into() }
 }
 
 #[cfg(test)]

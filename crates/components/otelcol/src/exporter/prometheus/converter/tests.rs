@@ -141,6 +141,30 @@ fn samples_of_one_series_keep_their_order() {
 }
 
 #[test]
+fn exemplars_follow_their_rows_when_points_are_sorted_and_dropped() {
+    let point = |(route, millis, value): (&str, u64, u32)| {
+        format!(
+            r#"{{"count":"1","bucketCounts":["1","0"],"explicitBounds":[5],"timeUnixNano":"{millis}000000",
+            "exemplars":[{{"asInt":"{value}"}}],"attributes":[{{"key":"route","value":{{"stringValue":"{route}"}}}}]}}"#
+        )
+    };
+    let points = [("b", 2, 9), ("b", 1, 3), ("a", 2, 4)].map(point).join(",");
+    let metric =
+        format!(r#"{{"name":"d","histogram":{{"aggregationTemporality":2,"dataPoints":[{points}]}}}}"#);
+    let json = format!(r#"{{"resourceMetrics":[{{"scopeMetrics":[{{"metrics":[{metric}]}}]}}]}}"#);
+    let bytes = otlp::from_json(Kind::Metrics, json.as_bytes()).unwrap();
+    let telemetry = Telemetry::validate(Kind::Metrics, bytes.into()).unwrap();
+
+    let batch = exporter(memory::budget()).batch(&telemetry.resources().next().unwrap(), |_| false).unwrap();
+
+    let exemplars = batch.details.as_ref().unwrap().exemplars.iter().map(|(row, exemplar)| {
+        let series = batch.layout.iter().nth(*row as usize).unwrap();
+        (series.get("route").unwrap(), series.get("le").unwrap(), exemplar.value)
+    });
+    assert_eq!(Vec::from_iter(exemplars), [("a", "5", 4.0), ("b", "+Inf", 9.0)]);
+}
+
+#[test]
 fn output_is_the_same_with_and_without_the_cache() {
     static EXHAUSTED: Budget = Budget::new(0);
     let [cached, uncached] = [memory::budget(), &EXHAUSTED].map(exporter);
