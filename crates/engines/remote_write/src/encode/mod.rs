@@ -34,7 +34,7 @@ use extras::Extras;
 pub(crate) use outgoing::OutgoingLabels;
 pub(crate) use request::metadata_request;
 pub use request::{Request, RowCounts, Scratch};
-use rows::EncodeScope;
+use rows::{EncodeScope, RowOutput};
 use symbols::MAX_TEMPLATE_SYMBOLS;
 pub use tally::Tally;
 use template::{FillData, Template, TemplateOptions, TimestampMode, ValueSnapshots};
@@ -375,15 +375,11 @@ impl Encoder {
 
         // Histograms and exemplars are not part of a template.
         if !extras.is_empty() {
+            let symbols = request.symbols.as_mut();
+            let out = RowOutput { series: &mut scratch.uncompressed, symbols, buffers: &mut scratch.row };
             let next_row;
-            (next_row, counts) = self.encode_rows(
-                part,
-                piece.clone(),
-                EncodeScope::Details,
-                request.max_uncompressed,
-                scratch,
-                request.symbols.as_mut(),
-            );
+            (next_row, counts) =
+                self.encode_rows(part, piece.clone(), EncodeScope::Details, request.max_uncompressed, out);
             if next_row < piece.end {
                 request.rewind(mark);
                 return None; // too large for one request
@@ -466,22 +462,27 @@ impl Encoder {
         piece: &Range<usize>,
         scratch: &mut Scratch,
     ) -> usize {
-        let mark = request.symbols.as_ref().map(symbols::SymbolTable::mark);
-        let (next_row, counts) = self.encode_rows(
-            part,
-            piece.clone(),
-            EncodeScope::All,
-            request.max_uncompressed,
-            scratch,
-            request.symbols.as_mut(),
-        );
+        // Each full request would otherwise encode a piece only to discard it.
+        let fits = |samples| self.has_capacity(request, Tally { samples, ..Tally::default() }, 0);
+        if !fits(piece.len()) && !fits(part.min_samples(piece)) {
+            return piece.start;
+        }
 
-        if !self.has_capacity(request, counts.sent, scratch.uncompressed.len()) {
+        let mark = request.symbols.as_ref().map(symbols::SymbolTable::mark);
+        let start = request.pending.len();
+        let symbols = request.symbols.as_mut();
+        let out = RowOutput { series: &mut request.pending, symbols, buffers: &mut scratch.row };
+        let (next_row, counts) =
+            self.encode_rows(part, piece.clone(), EncodeScope::All, request.max_uncompressed, out);
+
+        let len = request.pending.len() - start;
+        if !self.has_capacity(request, counts.sent, len) {
+            request.pending.truncate(start);
             request.rewind(mark);
             return piece.start;
         }
 
-        request.append(scratch);
+        request.commit(len, scratch);
         request.counts += counts;
         scratch.shrink();
         next_row

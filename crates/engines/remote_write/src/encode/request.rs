@@ -7,7 +7,7 @@ use bytes::Bytes;
 use model::Metadata;
 use proto::write::{varint, varint_len};
 
-use super::label_fields::LabelFields;
+use super::rows::RowBuffers;
 use super::symbols::{Mark, SymbolTable};
 use super::tally::Tally;
 use super::wire;
@@ -25,7 +25,7 @@ pub struct Request {
     pub(super) bytes: Vec<u8>,
     /// The uncompressed series that follow. Those of several targets are compressed together, because the
     /// replicas of an application have the same metrics.
-    pending: Vec<u8>,
+    pub(super) pending: Vec<u8>,
     /// The uncompressed size of the series.
     series_len: usize,
     /// The symbol table, or `None` in version 1.
@@ -66,12 +66,7 @@ impl AddAssign for RowCounts {
 
 /// Reusable encoding buffers.
 pub struct Scratch {
-    /// The labels of a series in version 1.
-    pub(super) fields: LabelFields,
-    /// The labels of a series in version 2.
-    pub(super) labels: Vec<u8>,
-    /// Labels of an exemplar, encoded.
-    pub(super) exemplar: Vec<u8>,
+    pub(super) row: RowBuffers,
     pub(super) uncompressed: Vec<u8>,
     compressed: Vec<u8>,
     /// The empty [`Request::pending`] of the last request, kept for reuse.
@@ -156,7 +151,12 @@ impl Request {
     /// Appends `scratch.uncompressed`.
     pub(super) fn append(&mut self, scratch: &mut Scratch) {
         self.pending.extend_from_slice(&scratch.uncompressed);
-        self.series_len += scratch.uncompressed.len();
+        self.commit(scratch.uncompressed.len(), scratch);
+    }
+
+    /// Includes the last `len` bytes of [`Self::pending`] in the request.
+    pub(super) fn commit(&mut self, len: usize, scratch: &mut Scratch) {
+        self.series_len += len;
 
         let whole_blocks = self.pending.len() / SNAPPY_BLOCK_BYTES;
         self.compress_pending(whole_blocks * SNAPPY_BLOCK_BYTES, scratch);
@@ -183,11 +183,9 @@ pub(crate) fn metadata_request(families: &[Arc<Metadata>], scratch: &mut Scratch
 
 impl Default for Scratch {
     fn default() -> Self {
-        let [labels, exemplar, uncompressed, compressed, pending] = [(); 5].map(|()| Vec::new());
+        let [uncompressed, compressed, pending] = [(); 3].map(|()| Vec::new());
         Self {
-            fields: LabelFields::default(),
-            labels,
-            exemplar,
+            row: RowBuffers::default(),
             uncompressed,
             compressed,
             pending,

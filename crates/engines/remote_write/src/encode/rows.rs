@@ -6,7 +6,8 @@ use std::sync::atomic::Ordering;
 use model::{CUSTOM_BUCKETS_SCHEMA, Exemplar, Histogram, SeriesRef};
 use proto::write::varint;
 
-use super::request::{RowCounts, Scratch};
+use super::label_fields::LabelFields;
+use super::request::RowCounts;
 use super::symbols::SymbolTable;
 use super::wire::{self, v2};
 use super::{ChunkView, Encoder, Message};
@@ -18,6 +19,32 @@ pub(super) enum EncodeScope {
     All,
     /// Only histograms and exemplars, because a template encodes the samples.
     Details,
+}
+
+/// Reusable buffers for the parts of one row.
+#[derive(Default)]
+pub(super) struct RowBuffers {
+    /// The labels of a series in version 1.
+    fields: LabelFields,
+    /// The labels of a series in version 2.
+    labels: Vec<u8>,
+    /// Labels of an exemplar, encoded.
+    exemplar: Vec<u8>,
+}
+
+/// Where rows are encoded.
+pub(super) struct RowOutput<'a> {
+    /// The uncompressed series.
+    pub series: &'a mut Vec<u8>,
+    /// The symbol table, or `None` in version 1.
+    pub symbols: Option<&'a mut SymbolTable>,
+    pub buffers: &'a mut RowBuffers,
+}
+
+impl RowOutput<'_> {
+    fn len(&self) -> usize {
+        self.series.len() + self.symbols.as_ref().map_or(0, |symbols| symbols.fields().len())
+    }
 }
 
 /// A row with its details.
@@ -39,41 +66,30 @@ enum Point<'a> {
 }
 
 impl Encoder {
-    /// Overwrites `scratch.uncompressed` with the encoded `rows`, stopping at `max_bytes`. Returns the
-    /// first row that was not encoded, and the counts.
+    /// Appends `rows` to `out`, stopping after `max_bytes`. Returns the first row that was not encoded, and
+    /// the counts.
     pub(super) fn encode_rows(
         &self,
         part: &ChunkView<'_>,
         rows: Range<usize>,
         scope: EncodeScope,
         max_bytes: usize,
-        scratch: &mut Scratch,
-        mut symbols: Option<&mut SymbolTable>,
+        mut out: RowOutput<'_>,
     ) -> (usize, RowCounts) {
-        scratch.uncompressed.clear();
         let mut counts = RowCounts::default();
         let mut next_row = rows.start;
         let mut previous = None;
-        let initial_symbol_bytes = symbols.as_ref().map_or(0, |symbols| symbols.fields().len());
+        let initial_len = out.len();
 
         for row in rows {
-            let added_symbol_bytes =
-                symbols.as_ref().map_or(0, |symbols| symbols.fields().len() - initial_symbol_bytes);
-            if scratch.uncompressed.len() + added_symbol_bytes >= max_bytes {
+            if out.len() - initial_len >= max_bytes {
                 break;
             }
 
             next_row = row + 1;
             if scope == EncodeScope::All || part.extras.has_details(row) {
                 let row = part.row(row, self.content.exemplars);
-                self.encode_row(
-                    &row,
-                    previous.replace(row.series),
-                    scope,
-                    scratch,
-                    symbols.as_deref_mut(),
-                    &mut counts,
-                );
+                self.encode_row(&row, previous.replace(row.series), scope, &mut out, &mut counts);
             }
         }
         (next_row, counts)
@@ -84,13 +100,12 @@ impl Encoder {
         row: &Row<'_>,
         previous: Option<SeriesRef<'_>>,
         scope: EncodeScope,
-        scratch: &mut Scratch,
-        symbols: Option<&mut SymbolTable>,
+        RowOutput { series: out, symbols, buffers }: &mut RowOutput<'_>,
         counts: &mut RowCounts,
     ) {
         match symbols {
             None => {
-                if !scratch.fields.encode(&self.outgoing, row.series, previous) {
+                if !buffers.fields.encode(&self.outgoing, row.series, previous) {
                     return self.count_dropped(row, scope, counts);
                 }
 
@@ -100,20 +115,20 @@ impl Encoder {
                     counts.dropped.exemplars += row.exemplars.len();
                     return;
                 }
-                row.put_v1(point, scratch, counts);
+                row.put_v1(point, buffers.fields.bytes(), out, counts);
             }
             Some(symbols) => {
-                scratch.labels.clear();
+                buffers.labels.clear();
                 let mark = symbols.mark();
-                let put = |name: &str, value: &str| put_refs(&mut scratch.labels, symbols, [name, value]);
+                let put = |name: &str, value: &str| put_refs(&mut buffers.labels, symbols, [name, value]);
                 if !self.outgoing.labels(row.series, put) {
                     return self.count_dropped(row, scope, counts);
                 }
 
                 match self.point(row, scope, counts) {
-                    point @ Some(_) => row.put_v2(point, scratch, symbols, counts),
+                    point @ Some(_) => row.put_v2(point, buffers, out, symbols, counts),
                     None if row.exemplars_only && row.recent_exemplars().next().is_some() => {
-                        row.put_v2(None, scratch, symbols, counts);
+                        row.put_v2(None, buffers, out, symbols, counts);
                     }
                     None => symbols.rewind(mark),
                 }
@@ -173,6 +188,20 @@ impl Encoder {
 }
 
 impl<'a> ChunkView<'a> {
+    /// Returns a lower bound of the number of float samples that `rows` add to a request.
+    pub(super) fn min_samples(&self, rows: &Range<usize>) -> usize {
+        if self.exemplars_only {
+            return 0;
+        }
+
+        let is_sent = |index: &usize| {
+            let row = self.row(*index, false);
+            row.series.symbols().len() > 0 && row.histogram.is_none() && row.timestamp >= self.oldest
+        };
+        rows.clone().filter(is_sent).count()
+    }
+
+    #[inline]
     fn row(&self, row: usize, exemplars: bool) -> Row<'a> {
         Row {
             series: self.chunk.series(row),
@@ -188,12 +217,16 @@ impl<'a> ChunkView<'a> {
 }
 
 impl Row<'_> {
-    /// Appends the series in `scratch.fields` with `point`. As in Prometheus, exemplars go into a separate
+    /// Appends the series of these `labels` with `point`. As in Prometheus, exemplars go into a separate
     /// series entry, which allows the sample to come from a template.
-    fn put_v1(&self, point: Option<Point<'_>>, scratch: &mut Scratch, counts: &mut RowCounts) {
-        let Scratch { uncompressed, fields, .. } = scratch;
-        let labels = fields.bytes();
-
+    #[inline]
+    fn put_v1(
+        &self,
+        point: Option<Point<'_>>,
+        labels: &[u8],
+        uncompressed: &mut Vec<u8>,
+        counts: &mut RowCounts,
+    ) {
         match point {
             None => {}
             Some(Point::Sample) => wire::put_series(uncompressed, labels, self.value, self.timestamp),
@@ -212,17 +245,18 @@ impl Row<'_> {
         }
     }
 
-    /// Appends what is in `scratch.labels` with `point`, exemplars and metadata. The 2.0 specification
+    /// Appends what is in `buffers.labels` with `point`, exemplars and metadata. The 2.0 specification
     /// requires a point, so it is omitted only for exemplars that arrived without one. Prometheus sends those
     /// in the same form (`populateV2TimeSeries` in `storage/remote/queue_manager.go`).
     fn put_v2(
         &self,
         point: Option<Point<'_>>,
-        scratch: &mut Scratch,
+        buffers: &mut RowBuffers,
+        uncompressed: &mut Vec<u8>,
         symbols: &mut SymbolTable,
         counts: &mut RowCounts,
     ) {
-        let Scratch { uncompressed, labels, exemplar: refs, .. } = scratch;
+        let RowBuffers { labels, exemplar: refs, .. } = buffers;
         let metadata = self.series.metadata().map(|metadata| v2::MetadataRefs {
             kind: metadata.kind,
             help: symbols.intern(&metadata.help),

@@ -255,6 +255,20 @@ fn dropped_series_and_old_samples_are_counted_separately() {
     }
 }
 
+#[test]
+fn rows_that_are_not_sent_take_no_capacity_in_a_request() {
+    let keep_one_mode: Relabel = Arc::new(|labels| labels.get("mode") == Some("m1"));
+    let encoder = Encoder::new(Labels::empty(), Some(keep_one_mode), Content::default(), Message::V1, 100);
+    let batches = [NOW, NOW, NOW, NOW - 1, NOW, NOW].map(|timestamp| {
+        let layout = node_exporter_layout(200);
+        Batch::new(1, layout.clone(), timestamp, values(&layout, 1.0))
+    });
+
+    let requests = encode(&encoder, &batches, NOW);
+
+    assert_eq!(Vec::from_iter(requests.iter().map(|request| request.counts.sent.samples)), [100, 25]);
+}
+
 /// Sends each of `columns`, checks the decoded samples, and returns the template statistics after each send.
 fn send(
     encoder: &Encoder,

@@ -76,14 +76,15 @@ pub(super) fn put_labels<'a>(out: &mut Vec<u8>, pairs: impl Iterator<Item = (&'a
 }
 
 /// Appends a whole `WriteRequest.timeseries` field: a series of encoded `labels` with one sample.
+#[inline]
 pub(super) fn put_series(out: &mut Vec<u8>, labels: &[u8], value: f64, timestamp: i64) {
     let sample = SAMPLE_FIXED_LEN + varint_len(timestamp as u64);
     out.push(SERIES);
     varint((labels.len() + 2 + sample) as u64, out);
     out.extend_from_slice(labels);
-    out.extend_from_slice(&[SAMPLE, sample as u8, VALUE]);
-    out.extend_from_slice(&value.to_le_bytes());
-    out.push(TIMESTAMP);
+
+    let [v0, v1, v2, v3, v4, v5, v6, v7] = value.to_le_bytes();
+    out.extend_from_slice(&[SAMPLE, sample as u8, VALUE, v0, v1, v2, v3, v4, v5, v6, v7, TIMESTAMP]);
     varint(timestamp as u64, out); // int64: negative numbers are two's complement in ten bytes
 }
 
