@@ -31,6 +31,7 @@ mod stored_chunks;
 #[cfg(test)]
 mod tests;
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use byte_reader::ByteReader as _;
@@ -142,7 +143,8 @@ pub(crate) fn read<'a>(
 
 /// Appends the content of a chunk's record.
 pub(crate) fn put_chunk(out: &mut Vec<u8>, number: u32, chunk: &Chunk) {
-    let mut uncompressed = Vec::with_capacity(chunk.heap_bytes());
+    // The record repeats the label names that the series of a chunk share, which at most doubles their size.
+    let mut uncompressed = Vec::with_capacity(2 * chunk.heap_bytes());
     uncompressed.extend_from_slice(&(chunk.symbol_count() as u32).to_le_bytes());
     for symbol in 0..chunk.symbol_count() {
         put_text(&mut uncompressed, chunk.symbol(symbol as u16)); // there are at most 65 535
@@ -150,11 +152,11 @@ pub(crate) fn put_chunk(out: &mut Vec<u8>, number: u32, chunk: &Chunk) {
 
     uncompressed.extend_from_slice(&(chunk.len() as u16).to_le_bytes());
     for series in chunk.iter() {
-        uncompressed.extend_from_slice(&(series.symbols().len() as u16).to_le_bytes());
-        for (name, value) in series.symbols() {
-            uncompressed.extend_from_slice(&name.to_le_bytes());
-            uncompressed.extend_from_slice(&value.to_le_bytes());
-        }
+        let labels = series.symbols();
+        uncompressed.extend_from_slice(&(labels.len() as u16).to_le_bytes());
+        uncompressed.extend(
+            labels.flat_map(|(name, value)| (u32::from(value) << 16 | u32::from(name)).to_le_bytes()),
+        );
     }
     if !chunk.families().is_empty() {
         put_families(&mut uncompressed, chunk);
@@ -404,11 +406,17 @@ fn planes_to_words(planes: &[u8], rows: usize) -> impl Iterator<Item = u64> {
 }
 
 fn compress(out: &mut Vec<u8>, uncompressed: &[u8]) {
+    thread_local! {
+        /// A new encoder would allocate and clear its table for each record.
+        static ENCODER: RefCell<snap::raw::Encoder> = RefCell::new(snap::raw::Encoder::new());
+    }
+
     let start = out.len();
     out.resize(start + snap::raw::max_compress_len(uncompressed.len()), 0);
     // Compression fails only if the buffer is too small or the input exceeds 4 GiB. The resulting empty body
     // is malformed, so readers skip it.
-    let len = snap::raw::Encoder::new().compress(uncompressed, &mut out[start..]).unwrap_or(0);
+    let len =
+        ENCODER.with_borrow_mut(|encoder| encoder.compress(uncompressed, &mut out[start..])).unwrap_or(0);
     out.truncate(start + len);
 }
 
