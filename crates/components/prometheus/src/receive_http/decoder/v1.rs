@@ -47,14 +47,14 @@ fn series<'a>(
     let mut routing = RoutingLabels::default();
     while rest.rest().first() == Some(&LABEL_TAG) {
         rest.varint()?;
-        check_routing_label(rest.bytes()?, &mut routing)?;
+        check_routing_label(rest.bytes()?.rest(), &mut routing)?;
     }
     let labels_end = rest.position();
     let mut scattered = false;
     while let Some((number, value)) = rest.field()? {
         match number {
             1 => {
-                check_routing_label(value.bytes()?, &mut routing)?;
+                check_routing_label(value.bytes()?.rest(), &mut routing)?;
                 scattered = true;
             }
             2 => {
@@ -114,24 +114,24 @@ pub(super) fn for_each_label<'a>(
 ) -> Result<(), Malformed> {
     while let Some((number, value)) = message.field()? {
         if number == 1 {
-            let (name, value) = label(value.bytes()?)?;
+            let (name, value) = label(value.bytes()?.rest())?;
             visit(name, value);
         }
     }
     Ok(())
 }
 
-#[inline]
-fn label(message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
+#[inline(always)]
+fn label(message: &[u8]) -> Result<(&[u8], &[u8]), Malformed> {
     // Fast path for the usual encoding: a short name, then a short value.
-    if let [0x0a, name_len @ 0..0x80, rest @ ..] = message.rest()
+    if let [0x0a, name_len @ 0..0x80, rest @ ..] = message
         && let Some((name, [0x12, value_len @ 0..0x80, value @ ..])) =
             rest.split_at_checked(usize::from(*name_len))
         && value.len() == usize::from(*value_len)
     {
         return Ok((name, value));
     }
-    label_slow(message)
+    label_slow(Reader::new(message))
 }
 
 fn label_slow(mut message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
@@ -147,16 +147,14 @@ fn label_slow(mut message: Reader<'_>) -> Result<(&[u8], &[u8]), Malformed> {
 }
 
 /// Records a label if it affects routing. Other labels are validated only on a cache miss.
-#[inline]
-fn check_routing_label<'a>(message: Reader<'a>, routing: &mut RoutingLabels<'a>) -> Result<(), Malformed> {
-    match message.rest() {
-        [0x0a, 3 | 8, ..] => record_routing_label(message, routing),
-        [0x0a, 0..0x80, ..] => Ok(()),
-        _ => record_routing_label(message, routing),
+// This runs for each label. A call, here or to `label`, would cost more than the check.
+#[inline(always)]
+fn check_routing_label<'a>(message: &'a [u8], routing: &mut RoutingLabels<'a>) -> Result<(), Malformed> {
+    // The routing labels have names of three or eight bytes.
+    if matches!(message, [0x0a, len @ 0..0x80, ..] if !matches!(len, 3 | 8)) {
+        return Ok(());
     }
-}
 
-fn record_routing_label<'a>(message: Reader<'a>, routing: &mut RoutingLabels<'a>) -> Result<(), Malformed> {
     let (name, value) = label(message)?;
     match name {
         b"__name__" => routing.name = value,
