@@ -103,7 +103,7 @@ proptest! {
                 true
             });
             prop_assert_eq!(edited.items(), telemetry.items());
-            prop_assert_eq!(decode_with_prost(kind, &concat_parts(&edited)).1, decode_with_prost(kind, &normalized(kind, &bytes, level)).1);
+            prop_assert_eq!(normalized(kind, &concat_parts(&edited)), normalized(kind, &bytes));
         }
     }
 
@@ -146,14 +146,25 @@ fn encoded_items(telemetry: &Telemetry) -> Vec<Vec<u8>> {
     actual
 }
 
-/// Returns the normalized output of a rewrite, in which every resource has a `resource` field, even if it is
-/// empty.
-fn normalized(kind: Kind, bytes: &Bytes, level: Level) -> Vec<u8> {
-    let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
-    concat_parts(&telemetry.rewrite(level, &mut |entry| {
-        entry.resource.set_schema_url(entry.resource.schema_url());
-        true
-    }))
+/// Encodes a request again with `prost`. A missing resource or scope becomes an empty one, which is equivalent.
+fn normalized(kind: Kind, bytes: &[u8]) -> Vec<u8> {
+    macro_rules! normalize {
+        ($request:ident, $resources:ident, $scopes:ident) => {{
+            let mut request = $request::decode(bytes).unwrap();
+            for group in &mut request.$resources {
+                group.resource.get_or_insert_default();
+                for group in &mut group.$scopes {
+                    group.scope.get_or_insert_default();
+                }
+            }
+            request.encode_to_vec()
+        }};
+    }
+    match kind {
+        Kind::Traces => normalize!(Traces, resource_spans, scope_spans),
+        Kind::Logs => normalize!(Logs, resource_logs, scope_logs),
+        Kind::Metrics => normalize!(Metrics, resource_metrics, scope_metrics),
+    }
 }
 
 /// Builds a request with one log record.
