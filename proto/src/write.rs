@@ -32,31 +32,42 @@ pub const fn zigzag(value: i64) -> u64 {
 }
 
 /// Writes a varint field. For an `int64`, pass its 64 bits.
+#[inline]
 pub fn number(field: u32, value: u64, out: &mut Vec<u8>) {
     varint(u64::from(field) << 3 | VARINT, out);
     varint(value, out);
 }
 
 /// Writes an eight-byte field, such as a timestamp or the bits of a double.
+#[inline]
 pub fn fixed64(field: u32, value: u64, out: &mut Vec<u8>) {
     varint(u64::from(field) << 3 | FIXED64, out);
     out.extend_from_slice(&value.to_le_bytes());
 }
 
 /// Writes a four-byte field.
+#[inline]
 pub fn fixed32(field: u32, value: u32, out: &mut Vec<u8>) {
     varint(u64::from(field) << 3 | FIXED32, out);
     out.extend_from_slice(&value.to_le_bytes());
 }
 
 /// Writes a string, bytes or an already encoded message.
+#[inline]
 pub fn bytes(field: u32, value: &[u8], out: &mut Vec<u8>) {
-    varint(u64::from(field) << 3 | BYTES, out);
-    varint(value.len() as u64, out);
+    header(field, value.len(), out);
     out.extend_from_slice(value);
 }
 
+/// Writes the tag and the length of a field whose `len` bytes the caller appends.
+#[inline]
+pub fn header(field: u32, len: usize, out: &mut Vec<u8>) {
+    varint(u64::from(field) << 3 | BYTES, out);
+    varint(len as u64, out);
+}
+
 /// Writes a message field whose content `write` appends.
+#[inline]
 pub fn message<T>(field: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>) -> T) -> T {
     let open = OpenMessage::new(field, 1, out);
     let written = write(out);
@@ -76,6 +87,7 @@ pub struct OpenMessage {
 
 impl OpenMessage {
     /// Begins a message and reserves an estimated `width` bytes for its length.
+    #[inline]
     pub fn new(field: u32, width: usize, out: &mut Vec<u8>) -> Self {
         let field_offset = out.len();
         varint(u64::from(field) << 3 | BYTES, out);
@@ -85,13 +97,22 @@ impl OpenMessage {
     }
 
     /// Returns the offset of the message's content.
+    #[inline]
     #[must_use]
     pub fn content_offset(&self) -> usize {
         self.length_at + self.width
     }
 
     /// Writes the length of the appended content. Moves the content if the estimated width was wrong.
+    #[inline]
     pub fn close(self, out: &mut Vec<u8>) {
+        match out.len() - self.content_offset() {
+            length @ ..0x80 if self.width == 1 => out[self.length_at] = length as u8,
+            _ => self.close_with_any_width(out),
+        }
+    }
+
+    fn close_with_any_width(self, out: &mut Vec<u8>) {
         let (from, end) = (self.content_offset(), out.len());
         let mut length = (end - from) as u64;
         let width = varint_len(length);

@@ -17,6 +17,8 @@ mod json;
 mod message;
 mod origin;
 mod packed;
+mod patch;
+mod pieces;
 mod render;
 mod response;
 mod rewrite;
@@ -25,7 +27,9 @@ mod seek;
 pub mod span;
 mod split;
 mod telemetry;
+mod unique_keys;
 mod value;
+mod value_parser;
 mod views;
 mod walk;
 
@@ -37,7 +41,9 @@ pub use json::{from_json, hex, id, to_json};
 pub use origin::{NameValuePairs, Origin};
 pub use response::PartialSuccess;
 pub use telemetry::{Kind, Otlp, Part, Telemetry};
+pub use unique_keys::UniqueKeys;
 pub use value::{MAX_VALUE_DEPTH, Value, json_object, json_text};
+pub use value_parser::JsonNumbers;
 pub use views::*;
 pub use walk::{ResourceGroup, ScopeGroup};
 

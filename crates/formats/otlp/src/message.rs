@@ -1,12 +1,14 @@
-//! An editable protobuf message. Reads use the encoded bytes in place; the first edit "opens" the message
-//! into a list of fields. Other crates use it through the typed views.
+//! An editable protobuf message, which is read and edited in its encoded form. Other crates use it through
+//! the typed views.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use proto::wire::{self, Reader};
 use proto::write;
 
-use crate::seek::{seek, split_payload};
+use crate::pieces::{Piece, Pieces};
+use crate::seek::{seek, split_field, split_payload};
 use crate::value::{self, Value};
 
 /// A field value in its wire representation.
@@ -65,60 +67,49 @@ impl FieldValue<'_> {
 /// An editable view of an encoded message.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Message<'a> {
-    /// The original bytes, which are authoritative until the message is opened.
-    content: &'a [u8],
-    fields: Vec<(u32, FieldValue<'a>)>,
-    /// Appended attributes. Adding an attribute is the most common edit and does not open the message.
-    added: Option<AppendedAttributes>,
+    fields: Pieces<'a>,
     /// The schema URL of a resource or scope, which is encoded in the enclosing message.
     schema_url: Cow<'a, str>,
-    is_open: bool,
     is_changed: bool,
-}
-
-/// Attributes that were added without opening the message.
-#[derive(Clone, Debug)]
-struct AppendedAttributes {
-    number: u32,
-    /// The offset in the content at which the existing attributes end.
-    at: usize,
-    /// The encoded fields, including their tags.
-    fields: Vec<u8>,
 }
 
 impl<'a> Message<'a> {
     /// Wraps an encoded message.
+    #[inline]
     pub(crate) fn new(content: &'a [u8]) -> Self {
-        Self { content, ..Self::default() }
+        Self::with_schema_url(content, Cow::Borrowed(""))
     }
 
     /// Wraps borrowed or owned bytes, such as the result of an edit.
     pub(crate) fn from_cow(content: Cow<'a, [u8]>) -> Self {
         match content {
             Cow::Borrowed(content) => Self::new(content),
-            Cow::Owned(content) => {
-                let fields = fields_of(&content).map(|(number, value)| (number, value.into_owned()));
-                Self { fields: fields.collect(), is_open: true, ..Self::default() }
-            }
+            Cow::Owned(content) => Self { fields: Pieces::from_vec(content), ..Self::default() },
         }
     }
 
-    /// Wraps an encoded message, omitting the fields for which `should_remove` returns true.
-    pub(crate) fn without(content: &'a [u8], should_remove: impl Fn(u32) -> bool) -> Self {
-        let mut message = Self::new(content);
-        message.open().retain(|(number, _)| !should_remove(*number));
-        Self { is_changed: false, ..message }
-    }
-
-    /// Wraps an encoded message, reusing the field buffer of another message.
-    pub(crate) fn reusing(content: &'a [u8], mut fields: Vec<(u32, FieldValue<'a>)>) -> Self {
-        fields.clear();
-        Self { content, fields, ..Self::default() }
-    }
-
     /// Wraps an encoded resource or scope.
+    #[inline]
     pub(crate) fn with_schema_url(content: &'a [u8], schema_url: Cow<'a, str>) -> Self {
-        Self { content, schema_url, ..Self::default() }
+        Self { fields: Pieces::new(content), schema_url, is_changed: false }
+    }
+
+    /// Wraps another encoded message, and keeps the buffers for its edits.
+    #[inline]
+    pub(crate) fn reset(&mut self, content: &'a [u8]) {
+        self.fields.reset(content);
+        self.is_changed = false;
+    }
+
+    /// Like [`Self::reset`], for a resource or scope.
+    pub(crate) fn reset_with_schema_url(&mut self, content: &'a [u8], schema_url: Cow<'a, str>) {
+        self.reset(content);
+        self.schema_url = schema_url;
+    }
+
+    /// Omits the fields whose number `is_hidden` selects. This does not count as an edit.
+    pub(crate) fn hide(&mut self, is_hidden: impl Fn(u32) -> bool) {
+        self.fields.remove(|number, _| is_hidden(number));
     }
 
     /// Returns the schema URL of a resource or scope. It is empty for other messages.
@@ -128,18 +119,14 @@ impl<'a> Message<'a> {
 
     /// Sets the schema URL of a resource or scope.
     pub(crate) fn set_schema_url(&mut self, url: String) {
-        self.open();
         self.schema_url = Cow::Owned(url);
-    }
-
-    /// Returns the field buffer for reuse.
-    pub(crate) fn into_field_buffer(self) -> Vec<(u32, FieldValue<'a>)> {
-        self.fields
+        self.is_changed = true;
     }
 
     /// Returns the original bytes, without edits.
+    #[inline]
     pub(crate) fn content(&self) -> &'a [u8] {
-        self.content
+        self.fields.original()
     }
 
     /// Returns whether the message has been edited.
@@ -147,73 +134,58 @@ impl<'a> Message<'a> {
         self.is_changed
     }
 
+    /// Returns the number of bytes that [`Self::write`] appends.
+    pub(crate) fn encoded_len(&self) -> usize {
+        self.fields.iter().map(|piece| piece.bytes().len()).sum()
+    }
+
     /// Encodes the message's fields.
     pub(crate) fn write(&self, out: &mut Vec<u8>) {
-        if self.is_open {
-            self.fields.iter().for_each(|(number, value)| value.write(*number, out));
-        } else {
-            let (before, added, after) = self.pieces();
-            out.extend_from_slice(before);
-            out.extend_from_slice(added);
-            out.extend_from_slice(after);
-        }
+        self.fields.iter().for_each(|piece| out.extend_from_slice(piece.bytes()));
+    }
+
+    /// Encodes the message as the field `number` of another one.
+    pub(crate) fn write_field(&self, number: u32, out: &mut Vec<u8>) {
+        write::header(number, self.encoded_len(), out);
+        self.write(out);
     }
 
     /// Encodes the message's fields into a new buffer.
     pub(crate) fn to_vec(&self) -> Vec<u8> {
-        let mut out = Vec::new();
+        let mut out = Vec::with_capacity(self.encoded_len());
         self.write(&mut out);
         out
     }
 
-    /// Returns the bytes before the added attributes, the added attributes, and the bytes after them. Valid
-    /// only if the message is not open.
-    fn pieces(&self) -> (&'a [u8], &[u8], &'a [u8]) {
-        match &self.added {
-            Some(added) => (&self.content[..added.at], &added.fields, &self.content[added.at..]),
-            None => (self.content, &[], &[]),
+    /// Calls `visit` in order for each field whose number `is_selected` accepts.
+    pub(crate) fn for_each_field(
+        &self,
+        is_selected: impl Fn(u32) -> bool,
+        mut visit: impl FnMut(u32, FieldValue<'a>),
+    ) {
+        for piece in self.fields.iter() {
+            match piece {
+                Piece::Original(bytes) => fields_of(bytes)
+                    .filter(|(number, _)| is_selected(*number))
+                    .for_each(|(number, value)| visit(number, value.into())),
+                Piece::Added(bytes) => fields_of(bytes)
+                    .filter(|(number, _)| is_selected(*number))
+                    .for_each(|(number, value)| visit(number, FieldValue::from(value).into_owned())),
+            }
         }
-    }
-
-    /// Calls `visit` for each field in order, until it returns false.
-    pub(crate) fn for_each_field(&self, visit: &mut dyn FnMut(u32, &FieldValue<'a>) -> bool) {
-        if self.is_open {
-            let _all = self.fields.iter().all(|(number, value)| visit(*number, value));
-            return;
-        }
-        let (before, added, after) = self.pieces();
-        let _all = fields_of(before).all(|(number, value)| visit(number, &value))
-            && fields_of(added).all(|(number, value)| visit(number, &value.into_owned()))
-            && fields_of(after).all(|(number, value)| visit(number, &value));
     }
 
     /// Iterates over the values of a length-delimited field without copying them.
     pub(crate) fn payloads(&self, number: u32) -> impl Iterator<Item = &[u8]> {
-        // A message has either a list of fields or valid pieces, so one of the two iterators is empty.
-        let opened = self.fields.iter().filter_map(move |field| match field {
-            (other, FieldValue::Bytes(content)) if *other == number => Some(&**content),
-            _ => None,
-        });
-        let pieces: [&[u8]; 3] = if self.is_open { [&[]; 3] } else { self.pieces().into() };
-
-        opened.chain(pieces.into_iter().flat_map(move |piece| payloads_of(piece, number)))
+        self.fields.slices().flat_map(move |bytes| payloads_of(bytes, number))
     }
 
     /// Returns the value of a field, or the last value if the field is repeated.
     pub(crate) fn get(&self, number: u32) -> Option<FieldValue<'a>> {
-        if self.is_open {
-            return self.fields.iter().rfind(|(other, _)| *other == number).map(|(_, value)| value.clone());
-        }
-        if let Some(added) = self.added.as_ref().filter(|added| added.number == number) {
-            return fields_of(&added.fields).last().map(|(_, value)| value.into_owned());
-        }
-        let (mut rest, mut found) = (self.content, None);
-        while let Some(field_start) = seek(rest, number) {
-            let mut reader = Reader::new(field_start);
-            let Ok(Some((_, value))) = reader.field() else { break };
-            (rest, found) = (reader.rest(), Some(value));
-        }
-        found.map(FieldValue::from)
+        self.fields.iter().rev().find_map(|piece| match piece {
+            Piece::Original(bytes) => last_value(bytes, number),
+            Piece::Added(bytes) => last_value(bytes, number).map(FieldValue::into_owned),
+        })
     }
 
     /// Returns an integer field or the bits of a double, or 0 if the field is absent.
@@ -274,31 +246,35 @@ impl<'a> Message<'a> {
 
     /// Replaces all values of a field. Default values are kept, as members of a `oneof` require.
     pub(crate) fn replace(&mut self, number: u32, values: impl IntoIterator<Item = FieldValue<'a>>) {
-        let fields = self.open();
-        let at = fields.iter().position(|(other, _)| *other >= number).unwrap_or(fields.len());
-        fields.retain(|(other, _)| *other != number);
-        fields.splice(at..at, values.into_iter().map(|value| (number, value)));
+        self.replace_with(number, |out| values.into_iter().for_each(|value| value.write(number, out)));
     }
 
     /// Sets an `AnyValue` field.
     pub(crate) fn set_value(&mut self, number: u32, value: &Value<'_>) {
-        let mut content = Vec::new();
-        value.write(&mut content);
-        self.replace(number, [FieldValue::Bytes(content.into())]);
+        self.replace_with(number, |out| write::message(number, out, |out| value.write(out)));
     }
 
-    /// Opens the message, marks it as changed and returns its fields.
-    fn open(&mut self) -> &mut Vec<(u32, FieldValue<'a>)> {
+    /// Replaces all values of a field with the encoded fields that `write` appends.
+    fn replace_with(&mut self, number: u32, write: impl FnOnce(&mut Vec<u8>)) {
+        self.fields.remove(|other, _| other == number);
+        let at = self.offset_in_order(number);
+        self.fields.splice(at..at, write);
         self.is_changed = true;
-        if !self.is_open {
-            let mut fields = std::mem::take(&mut self.fields);
-            let (before, added, after) = self.pieces();
-            fields.extend(fields_of(before));
-            fields.extend(fields_of(added).map(|(number, value)| (number, value.into_owned())));
-            fields.extend(fields_of(after));
-            (self.fields, self.added, self.is_open) = (fields, None, true);
+    }
+
+    /// Returns the offset of the first field with a higher number, or the length of the message.
+    fn offset_in_order(&self, number: u32) -> usize {
+        let mut end = 0;
+        for mut rest in self.fields.slices() {
+            end += rest.len();
+            while let Some((other, _, after)) = split_field(rest) {
+                if other > number {
+                    return end - rest.len();
+                }
+                rest = after;
+            }
         }
-        &mut self.fields
+        end
     }
 }
 
@@ -306,108 +282,81 @@ impl<'a> Message<'a> {
 impl<'a> Message<'a> {
     /// Returns the value of an attribute.
     pub(crate) fn attribute(&self, number: u32, key: &str) -> Option<Value<'a>> {
-        if !self.is_open {
-            let added = || pair(self.pieces().1, number, key).ok().map(|pair| value_of(pair).into_owned());
-            return pair(self.content, number, key).ok().map(value_of).or_else(added);
-        }
-        let mut found = None;
-        self.for_each_field(&mut |other, field| {
-            let is_match = other == number && has_key(field, key);
-            if is_match {
-                found = Some(value::raw_pair(field).1);
-            }
-            !is_match
-        });
-        found
+        self.fields.iter().find_map(|piece| match piece {
+            Piece::Original(bytes) => attribute_in(bytes, number, key),
+            Piece::Added(bytes) => attribute_in(bytes, number, key).map(Value::into_owned),
+        })
     }
 
     /// Returns all attributes.
     pub(crate) fn attributes(&self, number: u32) -> Vec<(Cow<'a, str>, Value<'a>)> {
         let mut pairs = Vec::new();
-        self.for_each_field(&mut |other, field| {
-            if other == number {
-                pairs.push(value::raw_pair(field));
+        for piece in self.fields.iter() {
+            match piece {
+                Piece::Original(bytes) => pairs.extend(payloads_of(bytes, number).map(value::pair)),
+                Piece::Added(bytes) => {
+                    for (key, value) in payloads_of(bytes, number).map(value::pair) {
+                        pairs.push((key.into_owned().into(), value.into_owned()));
+                    }
+                }
             }
-            true
-        });
+        }
         pairs
     }
 
     /// Replaces an attribute, or appends it if it is new.
     pub(crate) fn set_attribute(&mut self, number: u32, key: &str, value: &Value<'_>) {
-        if let Some(added) = self.append_buffer(number, key) {
-            return write::message(number, added, |out| value::write_pair(key, value, out));
-        }
-        let mut content = Vec::with_capacity(key.len() + 32);
-        value::write_pair(key, value, &mut content);
-        let fields = self.open();
-        let matches_key = |(other, field): &(u32, FieldValue<'a>)| *other == number && has_key(field, key);
-        match fields.iter().position(matches_key) {
-            Some(at) => fields[at].1 = FieldValue::Bytes(content.into()),
-            None => {
-                let at = fields.iter().rposition(|(other, _)| *other <= number).map_or(0, |last| last + 1);
-                fields.insert(at, (number, FieldValue::Bytes(content.into())));
-            }
-        }
+        let range = self.attribute_range(number, key);
+        self.fields
+            .splice(range, |out| write::message(number, out, |out| value::write_pair(key, value, out)));
+        self.is_changed = true;
     }
 
-    /// Returns the buffer to which an attribute can be appended without opening the message. This requires a
-    /// new key and at least one existing attribute.
-    fn append_buffer(&mut self, number: u32, key: &str) -> Option<&mut Vec<u8>> {
-        if self.is_open {
-            return None;
+    /// Returns the bytes that an attribute occupies, or the empty range at which it is appended.
+    fn attribute_range(&self, number: u32, key: &str) -> Range<usize> {
+        let (mut end, mut after_last) = (0, None);
+        for mut rest in self.fields.slices() {
+            end += rest.len();
+            while let Some(field) = seek(rest, number)
+                && let Some((pair, after)) = split_payload(field)
+            {
+                if value::has_key(pair, key) {
+                    return end - field.len()..end - after.len();
+                }
+                after_last = Some(end - after.len());
+                rest = after;
+            }
         }
-        let at = pair(self.content, number, key).err().filter(|end| *end > 0)?;
-        let added = self.added.get_or_insert_with(|| AppendedAttributes {
-            number,
-            at,
-            fields: Vec::with_capacity(64),
-        });
-        self.is_changed = true;
-        let is_new_key = added.number == number && pair(&added.fields, number, key).is_err();
-        if is_new_key { Some(&mut added.fields) } else { None }
+        let at = after_last.unwrap_or_else(|| self.offset_in_order(number));
+        at..at
     }
 
     /// Replaces all attributes.
     pub(crate) fn set_attributes(&mut self, number: u32, pairs: &[(Cow<'_, str>, Value<'_>)]) {
-        let write = |(key, value): &(Cow<'_, str>, Value<'_>)| {
-            let mut content = Vec::new();
-            value::write_pair(key, value, &mut content);
-            FieldValue::Bytes(content.into())
-        };
-        self.replace(number, pairs.iter().map(write));
+        self.replace_with(number, |out| {
+            for (key, value) in pairs {
+                write::message(number, out, |out| value::write_pair(key, value, out));
+            }
+        });
     }
 
-    /// Retains the attributes for which `keep` returns true. The message is opened only if one is removed.
+    /// Retains the attributes for which `keep` returns true.
     pub(crate) fn retain_attributes(&mut self, number: u32, mut keep: impl FnMut(&str) -> bool) {
-        let mut should_remove = false;
-        self.for_each_field(&mut |other, field| {
-            should_remove |= other == number && !keep(&key_of(field));
-            !should_remove
-        });
-        if should_remove {
-            self.open().retain(|(other, field)| *other != number || keep(&key_of(field)));
-        }
+        self.is_changed |=
+            self.fields.remove(|other, pair| other == number && !keep(&value::text(value::key(pair))));
     }
 
     /// Removes an attribute and returns whether it was present.
     pub(crate) fn remove_attribute(&mut self, number: u32, key: &str) -> bool {
-        let is_match = |(other, field): &(u32, FieldValue<'a>)| *other == number && has_key(field, key);
-        let is_present = if self.is_open {
-            self.fields.iter().any(is_match)
-        } else {
-            [self.content, self.pieces().1].iter().any(|fields| pair(fields, number, key).is_ok())
-        };
-        if is_present {
-            self.open().retain(|field| !is_match(field));
-        }
+        let is_present = self.fields.remove(|other, pair| other == number && value::has_key(pair, key));
+        self.is_changed |= is_present;
         is_present
     }
 }
 
-fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, FieldValue<'_>)> {
+fn fields_of(content: &[u8]) -> impl Iterator<Item = (u32, wire::Value<'_>)> {
     let mut rest = Reader::new(content);
-    std::iter::from_fn(move || rest.field().ok()?.map(|(number, value)| (number, value.into())))
+    std::iter::from_fn(move || rest.field().ok()?)
 }
 
 fn payloads_of(mut rest: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
@@ -418,29 +367,26 @@ fn payloads_of(mut rest: &[u8], number: u32) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Finds the `KeyValue` with this key. If there is none, the error is the end offset of the last attribute,
-/// or 0 without attributes.
-fn pair<'a>(content: &'a [u8], number: u32, key: &str) -> Result<&'a [u8], usize> {
-    let mut rest = content;
-    while let Some((key_value, after)) = seek(rest, number).and_then(split_payload) {
-        if value::has_key(key_value, key) {
-            return Ok(key_value);
-        }
-        rest = after;
+fn last_value(mut rest: &[u8], number: u32) -> Option<FieldValue<'_>> {
+    let mut found = None;
+    while let Some(field_start) = seek(rest, number) {
+        let mut reader = Reader::new(field_start);
+        let Ok(Some((_, value))) = reader.field() else { break };
+        (rest, found) = (reader.rest(), Some(value));
     }
-    Err(content.len() - rest.len())
+    found.map(FieldValue::from)
 }
 
-fn value_of(pair: &[u8]) -> Value<'_> {
-    seek(pair, 2).and_then(split_payload).map_or(Value::Empty, |(value, _)| Value::read(value))
-}
-
-fn has_key(field: &FieldValue<'_>, key: &str) -> bool {
-    matches!(field, FieldValue::Bytes(content) if value::has_key(content, key))
-}
-
-fn key_of<'f>(field: &'f FieldValue<'_>) -> Cow<'f, str> {
-    if let FieldValue::Bytes(content) = field { value::text(value::key(content)) } else { Cow::default() }
+fn attribute_in<'a>(mut fields: &'a [u8], number: u32, key: &str) -> Option<Value<'a>> {
+    while let Some((pair, after)) = seek(fields, number).and_then(split_payload) {
+        if value::has_key(pair, key) {
+            return Some(
+                seek(pair, 2).and_then(split_payload).map_or(Value::Empty, |(value, _)| Value::read(value)),
+            );
+        }
+        fields = after;
+    }
+    None
 }
 
 #[cfg(test)]
@@ -482,23 +428,44 @@ mod tests {
 
     proptest! {
         #[test]
-        fn edits_give_same_result_for_open_and_closed_messages(
-            edits in proptest::collection::vec((any::<bool>(), "[a-d]", any::<i64>()), 0..6),
-            existing in 0_usize..3,
+        fn edits_match_those_of_a_list(
+            edits in proptest::collection::vec((0..4, "[a-f]", 0_usize..3000), 0..30),
+            existing in 0_usize..5,
+            is_owned: bool,
         ) {
-            let content = message(&[("a", 1.into()), ("b", "x".into())][..existing]);
-            let (mut closed, mut open) = (Message::new(&content), Message::without(&content, |_| false));
-            for (is_set, key, value) in edits {
-                if is_set {
-                    closed.set_attribute(9, &key, &Value::Int(value));
-                    open.set_attribute(9, &key, &Value::Int(value));
-                } else {
-                    prop_assert_eq!(closed.remove_attribute(9, &key), open.remove_attribute(9, &key));
+            let initial = [("a", 1.into()), ("b", "x".into()), ("c", 2.into()), ("a", 3.into())];
+            let mut list: Vec<(&str, Value<'_>)> = initial[..existing].to_vec();
+            let content = message(&list);
+            let mut edited = Message::from_cow(if is_owned { content.clone().into() } else { content[..].into() });
+
+            for (operation, key, len) in &edits {
+                let (key, value) = (key.as_str(), Value::from("v".repeat(*len)));
+                let at = list.iter().position(|(other, _)| *other == key);
+                match operation {
+                    0 => {
+                        prop_assert_eq!(edited.remove_attribute(9, key), at.is_some());
+                        list.retain(|(other, _)| *other != key);
+                    }
+                    1 => {
+                        edited.retain_attributes(9, |other| other <= key);
+                        list.retain(|(other, _)| *other <= key);
+                    }
+                    _ => {
+                        edited.set_attribute(9, key, &value);
+                        match at {
+                            Some(at) => list[at].1 = value,
+                            None => list.push((key, value)),
+                        }
+                    }
                 }
-                prop_assert_eq!(closed.attribute(9, &key), open.attribute(9, &key));
-                prop_assert_eq!(closed.attributes(9), open.attributes(9));
-                prop_assert_eq!((closed.get(9), closed.get(10)), (open.get(9), open.get(10)));
-                prop_assert_eq!(closed.to_vec(), open.to_vec());
+
+                let expected = message(&list);
+                let unedited = Message::new(&expected);
+                prop_assert_eq!(edited.attribute(9, key), unedited.attribute(9, key));
+                prop_assert_eq!(edited.attributes(9), unedited.attributes(9));
+                prop_assert_eq!((edited.get(9), edited.get(10)), (unedited.get(9), unedited.get(10)));
+                prop_assert_eq!(edited.encoded_len(), expected.len());
+                prop_assert_eq!(&edited.to_vec(), &expected);
             }
         }
     }

@@ -41,18 +41,17 @@ impl Message<'_> {
 
     fn numbers(&self, number: u32, next: impl Fn(&mut Reader<'_>) -> Option<u64>) -> Vec<u64> {
         let mut values = Vec::new();
-        self.for_each_field(&mut |other, value| {
-            match value {
-                _ if other != number => {}
-                FieldValue::Number(value) | FieldValue::Fixed64(value) => values.push(*value),
+        self.for_each_field(
+            |other| other == number,
+            |_, value| match value {
+                FieldValue::Number(value) | FieldValue::Fixed64(value) => values.push(value),
                 FieldValue::Fixed32(_) => {}
                 FieldValue::Bytes(packed) => {
-                    let mut packed = Reader::new(packed);
+                    let mut packed = Reader::new(&packed);
                     values.extend(std::iter::from_fn(|| next(&mut packed)));
                 }
-            }
-            true
-        });
+            },
+        );
         values
     }
 }

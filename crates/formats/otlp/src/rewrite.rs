@@ -1,17 +1,25 @@
-//! Edits telemetry by re-encoding it in a single pass. Unchanged messages are copied verbatim.
+//! Edits telemetry in a single pass. Unchanged bytes are copied verbatim, and an unchanged part is not copied.
 
-use bytes::Bytes;
 use proto::wire::Reader;
 use proto::write::{self, OpenMessage, varint_len};
 
 use crate::check;
 use crate::entry::{Entry, Level};
-use crate::message::{FieldValue, Message};
+use crate::message::Message;
+use crate::patch::{Field, Patch};
 use crate::schema;
 use crate::telemetry::{Kind, Part, Telemetry};
 use crate::value::length_delimited_fields;
-use crate::views::{DataPoint, Metric, MetricData, MetricKind, Points};
+use crate::views::{DataPoint, MetricKind, Points};
 use crate::walk::Group;
+
+/// The field of a group that holds its scopes or its items.
+const CHILDREN: u32 = 2;
+/// The field of a metric's data that holds its points.
+const POINTS: u32 = 1;
+/// The output has space for one new attribute per item, because growing would copy the whole buffer.
+const SPARE_BYTES_PER_ITEM: usize = 32;
+const SPARE_BYTES: usize = 1024;
 
 /// A callback that edits an entry and returns whether to keep it.
 type Edit<'e> = dyn FnMut(&mut Entry<'_>) -> bool + 'e;
@@ -39,166 +47,116 @@ impl Telemetry {
 
 fn rewrite(kind: Kind, level: Level, part: Part, edit: &mut Edit<'_>) -> Part {
     let mut pass = RewritePass::new(kind, level, &part, edit);
-    for (_, resource) in length_delimited_fields(Reader::new(&part.bytes)) {
+    for resource in Field::all(Reader::new(&part.bytes)) {
         pass.rewrite_group(resource, 0);
     }
-    if !pass.is_changed {
-        return part;
+    let items = part.items.saturating_sub(pass.removed_items);
+    match pass.patch.finish() {
+        Some(bytes) => Part { bytes: bytes.into(), items, ..part },
+        None => part,
     }
-    let (out, removed_items) = (pass.out, pass.removed_items);
-    Part { bytes: Bytes::from(out), items: part.items.saturating_sub(removed_items), ..part }
 }
 
 /// One pass through a part.
 struct RewritePass<'a, 'e, 'f> {
     edit: &'e mut Edit<'f>,
     entry: Entry<'a>,
-    out: Vec<u8>,
-    is_changed: bool,
+    patch: Patch<'a>,
     /// The number of removed items.
     removed_items: usize,
-    /// The field buffer, which is reused between items.
-    field_buffer: Vec<(u32, FieldValue<'a>)>,
 }
 
 impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
     fn new(kind: Kind, level: Level, part: &'a Part, edit: &'e mut Edit<'f>) -> Self {
         let entry = Entry { origin: part.origin.as_deref(), ..Entry::empty(kind, level) };
-        // Reserve space for one new attribute per item, because growing would copy the whole buffer.
-        let out = Vec::with_capacity(part.bytes.len() + part.items * 32 + 1024);
-        Self { edit, entry, out, is_changed: false, removed_items: 0, field_buffer: Vec::new() }
-    }
-
-    fn group_header(&mut self, depth: usize) -> &mut Message<'a> {
-        if depth == 0 { &mut self.entry.resource.0 } else { &mut self.entry.scope.0 }
+        let patch = Patch::new(&part.bytes, part.items * SPARE_BYTES_PER_ITEM + SPARE_BYTES);
+        Self { edit, entry, patch, removed_items: 0 }
     }
 
     /// Rewrites a resource or a scope and returns whether it is kept.
-    fn rewrite_group(&mut self, content: &'a [u8], depth: usize) -> bool {
-        let group = Group::read(content);
-        *self.group_header(depth) = group.header();
+    fn rewrite_group(&mut self, field: Field<'a>, depth: usize) -> bool {
+        let group = self.patch.enter(field);
+        Group::read(field.bytes()).load_header(group_header(&mut self.entry, depth));
+
         let is_target_level = matches!((self.entry.level, depth), (Level::Resource, 0) | (Level::Scope, 1));
-        if is_target_level && !(self.edit)(&mut self.entry) {
-            return self.drop_group(content, depth);
+        let keep = if is_target_level {
+            self.edit_group(field.bytes(), depth)
+        } else {
+            rewrite_all(field.children(CHILDREN), |child| self.rewrite_child(child, depth))
+        };
+
+        let header = group_header(&mut self.entry, depth);
+        if !keep {
+            self.patch.remove(group);
+        } else if header.is_changed() {
+            self.patch.rebuild(group, |content, out| write_group(field.number, header, content, out));
+        } else {
+            self.patch.leave(group);
         }
-        let open = OpenMessage::new([1, 2][depth], varint_len(content.len() as u64), &mut self.out);
-        let header_at = self.out.len();
-        let mut header_len = self.write_header(depth, header_at, 0);
-        let (mut child_count, mut retained_count) = (0, 0);
-        for content in group.children() {
-            child_count += 1;
-            retained_count += usize::from(self.rewrite_child(content, depth));
-        }
-        if child_count > 0 && retained_count == 0 {
-            open.remove(&mut self.out);
-            return false;
-        }
-        if self.group_header(depth).is_changed() {
-            self.is_changed = true;
-            header_len = self.write_header(depth, header_at, header_len);
-        }
-        debug_assert!(header_at + header_len <= self.out.len());
-        let schema_url = self.group_header(depth).schema_url();
-        if !schema_url.is_empty() {
-            write::bytes(3, schema_url.as_bytes(), &mut self.out);
-        }
-        open.close(&mut self.out);
-        true
+        keep
     }
 
-    /// Replaces `len` bytes at `at` with the group's resource or scope, and returns the new length.
-    fn write_header(&mut self, depth: usize, at: usize, len: usize) -> usize {
-        let group_header = std::mem::take(self.group_header(depth));
-        let mut header = Vec::new();
-        write::message(1, &mut header, |out| group_header.write(out));
-        *self.group_header(depth) = group_header;
-        let written = header.len();
-        self.out.splice(at..at + len, header);
-        written
-    }
-
-    fn drop_group(&mut self, content: &[u8], depth: usize) -> bool {
+    /// Edits a resource or a scope and returns whether it is kept.
+    fn edit_group(&mut self, content: &[u8], depth: usize) -> bool {
+        if (self.edit)(&mut self.entry) {
+            return true;
+        }
         let request = schema::request(self.entry.kind);
         let schema = schema::nested(request, 1)
-            .and_then(|group| if depth == 0 { Some(group) } else { schema::nested(group, 2) });
+            .and_then(|group| if depth == 0 { Some(group) } else { schema::nested(group, CHILDREN) });
         self.removed_items +=
             schema.and_then(|schema| check::check(content, schema).ok()).unwrap_or(0) as usize;
-        self.is_changed = true;
         false
     }
 
     /// Rewrites a child of a group and returns whether it is kept.
-    fn rewrite_child(&mut self, content: &'a [u8], depth: usize) -> bool {
-        let is_metric = self.entry.kind == Kind::Metrics;
-        match (depth, self.entry.level) {
-            (0, Level::Resource) | (1, Level::Resource | Level::Scope) => {
-                write::bytes(2, content, &mut self.out);
-                true
-            }
-            (0, _) => self.rewrite_group(content, 1),
-            (_, Level::Item) if is_metric => self.rewrite_metric(content),
-            _ => self.rewrite_item(2, content),
+    fn rewrite_child(&mut self, field: Field<'a>, depth: usize) -> bool {
+        match (depth, self.entry.kind, self.entry.level) {
+            (0, ..) => self.rewrite_group(field, 1),
+            (_, Kind::Metrics, Level::Item) => self.rewrite_metric(field),
+            _ => self.rewrite_item(field),
         }
     }
 
     /// Rewrites the data points of a metric and returns whether the metric is kept.
-    fn rewrite_metric(&mut self, content: &'a [u8]) -> bool {
-        let data = length_delimited_fields(Reader::new(content))
-            .filter_map(|(number, content)| Some((MetricKind::from_field_number(number)?, content)))
-            .last();
-        let Some((shape, data)) = data else {
-            write::bytes(2, content, &mut self.out);
-            return true;
-        };
+    fn rewrite_metric(&mut self, field: Field<'a>) -> bool {
+        let Some((shape, data_field)) = metric_data(field.content) else { return true };
         self.entry.point = DataPoint::new(shape, &[]);
-        self.entry.point_count =
-            length_delimited_fields(Reader::new(data)).filter(|(number, _)| *number == 1).count();
-        self.entry.metric =
-            Metric(Message::without(content, |number| MetricKind::from_field_number(number).is_some()));
-        self.entry.data = MetricData { kind: shape, message: Message::without(data, |number| number == 1) };
-        let open = OpenMessage::new(2, varint_len(content.len() as u64), &mut self.out);
-        let header_at = self.out.len();
-        self.entry.metric.write(&mut self.out);
-        let header_end = self.out.len();
-        let open_data = OpenMessage::new(shape.field_number(), varint_len(data.len() as u64), &mut self.out);
-        let (mut points, mut retained_count) = (0, 0);
-        for (_, point) in length_delimited_fields(Reader::new(data)).filter(|(number, _)| *number == 1) {
-            points += 1;
-            retained_count += usize::from(self.rewrite_item(1, point));
-        }
-        if points > 0 && retained_count == 0 {
-            open.remove(&mut self.out);
+        self.entry.metric.0.reset(field.bytes());
+        self.entry.metric.0.hide(MetricKind::is_field_number);
+        self.entry.data.kind = shape;
+        self.entry.data.message.reset(data_field.bytes());
+        self.entry.data.message.hide(|number| number == POINTS);
+        self.entry.point_count = data_field.children(POINTS).count();
+
+        let (metric, data) = (self.patch.enter(field), self.patch.enter(data_field));
+        if !rewrite_all(data_field.children(POINTS), |point| self.rewrite_item(point)) {
+            self.patch.remove(metric);
             return false;
         }
-        self.entry.data.write(&mut self.out);
-        open_data.close(&mut self.out);
-        self.is_changed |= self.entry.data.is_changed() || self.entry.metric.0.is_changed();
-        if self.entry.metric.0.is_changed() {
-            let mut header = Vec::new();
-            self.entry.metric.write(&mut header);
-            self.out.splice(header_at..header_end, header);
+        self.patch.leave(data);
+
+        let entry = &self.entry;
+        if entry.metric.0.is_changed() || entry.data.is_changed() {
+            self.patch.rebuild(metric, |content, out| write_metric(entry, content, out));
+        } else {
+            self.patch.leave(metric);
         }
-        open.close(&mut self.out);
         true
     }
 
     /// Edits an item and returns whether it is kept.
-    fn rewrite_item(&mut self, number: u32, content: &'a [u8]) -> bool {
-        *self.entry.visited_message() = Message::reusing(content, std::mem::take(&mut self.field_buffer));
+    fn rewrite_item(&mut self, field: Field<'a>) -> bool {
+        self.entry.visited_message().reset(field.bytes());
         let keep = (self.edit)(&mut self.entry);
-        let item = std::mem::take(self.entry.visited_message());
+
+        let item = self.entry.visited_message();
         if !keep {
-            self.is_changed = true;
-            self.removed_items += self.items_in(content);
+            self.patch.replace(field, |_| {});
+            self.removed_items += self.items_in(field.bytes());
         } else if item.is_changed() {
-            self.is_changed = true;
-            let open = OpenMessage::new(number, varint_len(content.len() as u64), &mut self.out);
-            item.write(&mut self.out);
-            open.close(&mut self.out);
-        } else {
-            write::bytes(number, content, &mut self.out);
+            self.patch.replace(field, |out| item.write_field(field.number, out));
         }
-        self.field_buffer = item.into_field_buffer();
         keep
     }
 
@@ -208,5 +166,59 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
         } else {
             1
         }
+    }
+}
+
+fn group_header<'e, 'a>(entry: &'e mut Entry<'a>, depth: usize) -> &'e mut Message<'a> {
+    if depth == 0 { &mut entry.resource.0 } else { &mut entry.scope.0 }
+}
+
+/// Calls `rewrite` for each child, and returns whether their parent is kept: unless it has lost all of them.
+fn rewrite_all<'a>(
+    children: impl Iterator<Item = Field<'a>>,
+    mut rewrite: impl FnMut(Field<'a>) -> bool,
+) -> bool {
+    let (mut is_empty, mut is_any_kept) = (true, false);
+    for child in children {
+        is_empty = false;
+        is_any_kept |= rewrite(child);
+    }
+    is_empty || is_any_kept
+}
+
+fn metric_data(metric: Reader<'_>) -> Option<(MetricKind, Field<'_>)> {
+    Field::all(metric).filter_map(|field| Some((MetricKind::from_field_number(field.number)?, field))).last()
+}
+
+/// Writes a group with a new resource or scope, and with the children in `content`.
+fn write_group(number: u32, header: &Message<'_>, content: &[u8], out: &mut Vec<u8>) {
+    let expected_len = content.len() + header.encoded_len() - header.content().len().min(content.len());
+    let open = OpenMessage::new(number, varint_len(expected_len as u64), out);
+    header.write_field(1, out);
+    copy_fields(CHILDREN, content, out);
+
+    let schema_url = header.schema_url();
+    if !schema_url.is_empty() {
+        write::bytes(3, schema_url.as_bytes(), out);
+    }
+    open.close(out);
+}
+
+/// Writes the metric of an entry with the points in `content`.
+fn write_metric(entry: &Entry<'_>, content: &[u8], out: &mut Vec<u8>) {
+    let open = OpenMessage::new(CHILDREN, varint_len(content.len() as u64), out);
+    entry.metric.write(out);
+    if let Some((_, data)) = metric_data(Reader::new(content)) {
+        let open = OpenMessage::new(data.number, varint_len(data.bytes().len() as u64), out);
+        copy_fields(POINTS, data.bytes(), out);
+        entry.data.write(out);
+        open.close(out);
+    }
+    open.close(out);
+}
+
+fn copy_fields(number: u32, content: &[u8], out: &mut Vec<u8>) {
+    for (_, payload) in length_delimited_fields(Reader::new(content)).filter(|(other, _)| *other == number) {
+        write::bytes(number, payload, out);
     }
 }

@@ -9,16 +9,31 @@ pub(crate) fn seek(mut rest: &[u8], number: u32) -> Option<&[u8]> {
         if tag >> 3 == u64::from(number) {
             return Some(rest);
         }
-        rest = match tag & 7 {
-            0 => varint(after)?.1,
-            1 => after.get(8..)?,
-            5 => after.get(4..)?,
-            _ => {
-                let (len, after) = varint(after)?;
-                after.get(usize::try_from(len).ok()?..)?
-            }
-        };
+        rest = split_value(tag, after)?.1;
     }
+}
+
+/// Returns the number and the payload of the field at the start of `bytes`, and the remainder.
+#[inline(always)]
+pub(crate) fn split_field(bytes: &[u8]) -> Option<(u32, &[u8], &[u8])> {
+    let (tag, after) = varint(bytes)?;
+    let (payload, rest) = split_value(tag, after)?;
+    Some(((tag >> 3) as u32, payload, rest))
+}
+
+/// Splits off the value that follows `tag`, without its length prefix.
+#[inline(always)]
+fn split_value(tag: u64, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+    if tag & 7 == 2 {
+        let (len, after) = varint(bytes)?;
+        return after.split_at_checked(usize::try_from(len).ok()?);
+    }
+    let len = match tag & 7 {
+        0 => bytes.len() - varint(bytes)?.1.len(),
+        1 => 8,
+        _ => 4,
+    };
+    bytes.split_at_checked(len)
 }
 
 /// Splits off the payload of the length-delimited field at the start of `bytes`, and returns it with the
@@ -34,6 +49,9 @@ pub(crate) fn split_payload(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 fn varint(bytes: &[u8]) -> Option<(u64, &[u8])> {
     match bytes {
         [byte, rest @ ..] if *byte < 0x80 => Some((u64::from(*byte), rest)),
+        [low, high, rest @ ..] if *high < 0x80 => {
+            Some((u64::from(*low & 0x7f) | u64::from(*high) << 7, rest))
+        }
         _ => multi_byte_varint(bytes),
     }
 }

@@ -9,7 +9,6 @@ use go_compat::json::Encoder;
 use proto::wire::{self, Reader};
 use proto::write;
 
-use crate::message::FieldValue;
 use crate::seek::{seek, split_payload};
 
 /// The maximum number of nested lists and maps in an encoded value. Decoders accept 100 nested messages. A
@@ -68,8 +67,13 @@ impl<'a> Value<'a> {
 
     /// Encodes the value as an `AnyValue`. Lists and maps beyond [`MAX_VALUE_DEPTH`] levels are encoded as
     /// JSON strings, because a receiver would otherwise reject the whole request.
+    #[inline(always)]
     pub fn write(&self, out: &mut Vec<u8>) {
-        self.write_nested(MAX_VALUE_DEPTH, out);
+        match self {
+            // Unlike the recursive function, this is inlined.
+            Self::Text(text) => write::bytes(1, text.as_bytes(), out),
+            _ => self.write_nested(MAX_VALUE_DEPTH, out),
+        }
     }
 
     /// Encodes the value with at most `levels` nested lists and maps.
@@ -114,6 +118,23 @@ impl<'a> Value<'a> {
                     |(key, value): (Cow<'_, str>, Self)| (key.into_owned().into(), value.into_owned());
                 Value::Map(pairs.into_iter().map(to_owned_pair).collect())
             }
+        }
+    }
+
+    /// Returns a copy that borrows the strings and bytes of this value.
+    #[must_use]
+    pub fn to_borrowed(&self) -> Value<'_> {
+        match self {
+            Self::Empty => Value::Empty,
+            Self::Text(text) => Value::Text(Cow::Borrowed(text)),
+            Self::Bool(flag) => Value::Bool(*flag),
+            Self::Int(number) => Value::Int(*number),
+            Self::Double(number) => Value::Double(*number),
+            Self::Bytes(bytes) => Value::Bytes(Cow::Borrowed(bytes)),
+            Self::List(values) => Value::List(values.iter().map(Self::to_borrowed).collect()),
+            Self::Map(pairs) => Value::Map(
+                pairs.iter().map(|(key, value)| (Cow::Borrowed(&**key), value.to_borrowed())).collect(),
+            ),
         }
     }
 
@@ -166,6 +187,7 @@ impl<'a> Value<'a> {
     }
 
     /// Returns the string if the value is one.
+    #[inline]
     #[must_use]
     pub fn as_text(&self) -> Option<&str> {
         if let Self::Text(text) = self { Some(text) } else { None }
@@ -260,21 +282,10 @@ pub(crate) fn has_key(pair: &[u8], expected_key: &str) -> bool {
 }
 
 /// Writes a `KeyValue`.
+#[inline(always)]
 pub(crate) fn write_pair(key: &str, value: &Value<'_>, out: &mut Vec<u8>) {
     write::bytes(1, key.as_bytes(), out);
     write::message(2, out, |out| value.write(out));
-}
-
-/// Decodes a `KeyValue` from a field.
-pub(crate) fn raw_pair<'a>(field: &FieldValue<'a>) -> (Cow<'a, str>, Value<'a>) {
-    match field {
-        FieldValue::Bytes(Cow::Borrowed(content)) => pair(content),
-        FieldValue::Bytes(Cow::Owned(content)) => {
-            let (key, value) = pair(content);
-            (key.into_owned().into(), value.into_owned())
-        }
-        _ => Default::default(),
-    }
 }
 
 #[cfg(test)]

@@ -35,6 +35,11 @@ impl<'a> Group<'a> {
         Message::with_schema_url(self.header, text(self.schema_url))
     }
 
+    /// Like [`Self::header`], but reuses the buffers of `message`.
+    pub(crate) fn load_header(&self, message: &mut Message<'a>) {
+        message.reset_with_schema_url(self.header, text(self.schema_url));
+    }
+
     pub(crate) fn children(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         length_delimited_fields(Reader::new(self.content))
             .filter(|(number, _)| *number == 2)

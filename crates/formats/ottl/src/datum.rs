@@ -224,22 +224,6 @@ pub(crate) fn type_name(value: &Value<'_>) -> &'static str {
     }
 }
 
-/// Returns a copy of the value that borrows its strings and bytes.
-pub(crate) fn borrow_value<'v>(value: &'v Value<'_>) -> Value<'v> {
-    match value {
-        Value::Empty => Value::Empty,
-        Value::Text(text) => Value::Text(Cow::Borrowed(text)),
-        Value::Bool(flag) => Value::Bool(*flag),
-        Value::Int(number) => Value::Int(*number),
-        Value::Double(number) => Value::Double(*number),
-        Value::Bytes(bytes) => Value::Bytes(Cow::Borrowed(bytes)),
-        Value::List(values) => Value::List(values.iter().map(borrow_value).collect()),
-        Value::Map(pairs) => Value::Map(
-            pairs.iter().map(|(key, value)| (Cow::Borrowed(key.as_ref()), borrow_value(value))).collect(),
-        ),
-    }
-}
-
 /// Converts a value to the string that `body.string` and `stringify_all` produce.
 pub(crate) fn stringify<'v>(value: &Value<'v>) -> Cow<'v, str> {
     if let Value::Text(text) = value { text.clone() } else { value.to_text().into_owned().into() }

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use otlp::{Attributes, DataPoint, Encoded, MetricKind, Span, SpanKind, Value};
 
-use crate::datum::{Datum, Messages, NIL, borrow_value, stringify};
+use crate::datum::{Datum, Messages, NIL, stringify};
 use crate::error::RunError;
 use crate::fields::{Access, IdKind, KindFormat, MetricField, PointField};
 use crate::path::{EvalContext, ResolvedPath, descend};
@@ -177,7 +177,7 @@ pub(crate) fn kind_name(kind: SpanKind, format: KindFormat) -> String {
 /// Borrows a constant.
 pub(crate) fn constant<'v>(datum: &'v Datum<'static>) -> Datum<'v> {
     match datum {
-        Datum::Plain(value) => Datum::Plain(borrow_value(value)),
+        Datum::Plain(value) => Datum::Plain(value.to_borrowed()),
         other => other.clone(),
     }
 }

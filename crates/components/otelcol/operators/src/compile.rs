@@ -16,7 +16,7 @@ use crate::{parsers, record_fields, transformers};
 const MAX_OPERATORS: usize = 200;
 
 /// Edits an entry. After an error, `on_error` decides whether the entry is forwarded.
-pub(crate) type Transform = Box<dyn Fn(&mut Entry) -> Result<(), String> + Send + Sync>;
+pub(crate) type Transform = Box<dyn Fn(&mut Entry<'_>) -> Result<(), String> + Send + Sync>;
 
 type BuildTransform = fn(&mut Settings) -> Result<Transform, String>;
 
@@ -74,7 +74,7 @@ pub(crate) struct Route {
 
 impl Route {
     /// Returns whether the entry takes this route, and if so adds the route's attributes.
-    pub fn select(&self, entry: &mut Entry) -> Result<bool, String> {
+    pub fn select(&self, entry: &mut Entry<'_>) -> Result<bool, String> {
         if !self.condition.as_ref().map_or(Ok(true), |condition| condition.matches(entry))? {
             return Ok(false);
         }

@@ -1,30 +1,33 @@
 //! The log entry that operators edit.
 
 use std::borrow::Cow;
-use std::sync::Arc;
+use std::mem::take;
+
+use otlp::UniqueKeys;
+pub use otlp::Value;
 
 /// The estimated size of an entry without its values.
 const ENTRY_BYTES: usize = 1024;
 
-/// A body or attribute value.
-pub type Value = otlp::Value<'static>;
+/// The initial capacity of the attributes, which is enough for most parsed lines.
+const TYPICAL_ATTRIBUTES: usize = 16;
 
 /// The content of a [`Value::Map`].
-pub type Map = Vec<(Cow<'static, str>, Value)>;
+pub type Map<'a> = Vec<(Cow<'a, str>, Value<'a>)>;
 
-/// A log record with its resource and scope.
+/// A log record with its resource and scope. Its values borrow from the input until an operator buffers it.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Entry {
+pub struct Entry<'a> {
     /// The time of the event in nanoseconds since the epoch, or 0 if it is unknown.
     pub time: u64,
     /// The time at which the receiver read the entry.
     pub observed_time: u64,
     /// The body.
-    pub body: Value,
+    pub body: Value<'a>,
     /// The attributes, as a [`Value::Map`].
-    pub attributes: Value,
+    pub attributes: Value<'a>,
     /// The resource attributes, as a [`Value::Map`].
-    pub resource: Value,
+    pub resource: Value<'a>,
     /// The OTLP severity number from 1 to 24, or 0 if it is unknown.
     pub severity: u8,
     /// The severity text. If it is empty, the name of `severity` is used.
@@ -38,18 +41,18 @@ pub struct Entry {
     /// The W3C trace flags.
     pub trace_flags: u8,
     /// The path of the file that the entry was read from, whichever attributes it has. It is not exported.
-    pub file: Option<Arc<str>>,
+    pub file: Option<Cow<'a, str>>,
 }
 
-impl Entry {
+impl<'a> Entry<'a> {
     /// Creates an entry without attributes. See [`otlp::now`] for `observed_time`.
     #[must_use]
-    pub fn new(body: Value, observed_time: u64) -> Self {
+    pub fn new(body: Value<'a>, observed_time: u64) -> Self {
         Self {
             time: 0,
             observed_time,
             body,
-            attributes: Value::Map(Vec::new()),
+            attributes: Value::Map(Vec::with_capacity(TYPICAL_ATTRIBUTES)),
             resource: Value::Map(Vec::new()),
             severity: 0,
             severity_text: String::new(),
@@ -63,23 +66,41 @@ impl Entry {
 
     /// Returns an attribute.
     #[must_use]
-    pub fn attribute(&self, key: &str) -> Option<&Value> {
+    pub fn attribute(&self, key: &str) -> Option<&Value<'a>> {
         child(&self.attributes, key)
     }
 
     /// Adds or replaces an attribute.
-    pub fn set_attribute(&mut self, key: impl Into<Cow<'static, str>>, value: Value) {
-        *child_or_insert(&mut self.attributes, key.into()) = value;
+    pub fn set_attribute(&mut self, key: impl Into<Cow<'a, str>>, value: Value<'a>) {
+        set_child(&mut self.attributes, key.into(), value);
     }
 
     /// Removes an attribute and returns it.
-    pub fn remove_attribute(&mut self, key: &str) -> Option<Value> {
+    pub fn remove_attribute(&mut self, key: &str) -> Option<Value<'a>> {
         remove_child(&mut self.attributes, key)
     }
 
     /// Adds or replaces a resource attribute.
-    pub fn set_resource(&mut self, key: impl Into<Cow<'static, str>>, value: Value) {
-        *child_or_insert(&mut self.resource, key.into()) = value;
+    pub fn set_resource(&mut self, key: impl Into<Cow<'a, str>>, value: Value<'a>) {
+        set_child(&mut self.resource, key.into(), value);
+    }
+
+    /// Moves the content to an entry that does not borrow from the input.
+    pub(crate) fn take_owned(&mut self) -> Entry<'static> {
+        Entry {
+            time: self.time,
+            observed_time: self.observed_time,
+            body: take(&mut self.body).into_owned(),
+            attributes: take(&mut self.attributes).into_owned(),
+            resource: take(&mut self.resource).into_owned(),
+            severity: self.severity,
+            severity_text: take(&mut self.severity_text),
+            scope_name: take(&mut self.scope_name),
+            trace_id: self.trace_id,
+            span_id: self.span_id,
+            trace_flags: self.trace_flags,
+            file: self.file.take().map(|file| file.into_owned().into()),
+        }
     }
 
     /// Estimates the memory of the entry while an operator buffers it.
@@ -89,7 +110,7 @@ impl Entry {
 }
 
 /// Estimates the memory of a value.
-pub(crate) fn value_size(value: &Value) -> usize {
+pub(crate) fn value_size(value: &Value<'_>) -> usize {
     let content: usize = match value {
         Value::Text(text) => text.len(),
         Value::Bytes(bytes) => bytes.len(),
@@ -97,24 +118,24 @@ pub(crate) fn value_size(value: &Value) -> usize {
         Value::Map(pairs) => pairs.iter().map(|(key, value)| key.len() + value_size(value)).sum(),
         Value::Empty | Value::Bool(_) | Value::Int(_) | Value::Double(_) => 0,
     };
-    size_of::<Value>() + content
+    size_of::<Value<'_>>() + content
 }
 
 /// Returns the value of a key, if `parent` is a map.
-pub(crate) fn child<'a>(parent: &'a Value, key: &str) -> Option<&'a Value> {
+pub(crate) fn child<'p, 'a>(parent: &'p Value<'a>, key: &str) -> Option<&'p Value<'a>> {
     let Value::Map(pairs) = parent else { return None };
     pairs.iter().find(|(other, _)| other == key).map(|(_, value)| value)
 }
 
 /// Removes a key, if `parent` is a map.
-pub(crate) fn remove_child(parent: &mut Value, key: &str) -> Option<Value> {
+pub(crate) fn remove_child<'a>(parent: &mut Value<'a>, key: &str) -> Option<Value<'a>> {
     let Value::Map(pairs) = parent else { return None };
     let at = pairs.iter().position(|(other, _)| other == key)?;
     Some(pairs.remove(at).1)
 }
 
 /// Returns the pairs of a map. Any other value is first replaced with an empty map.
-pub(crate) fn make_map(value: &mut Value) -> &mut Map {
+fn make_map<'p, 'a>(value: &'p mut Value<'a>) -> &'p mut Map<'a> {
     if !matches!(value, Value::Map(_)) {
         *value = Value::Map(Vec::new());
     }
@@ -124,23 +145,46 @@ pub(crate) fn make_map(value: &mut Value) -> &mut Map {
     }
 }
 
-/// Returns the value of a key, which is added if it is missing. `parent` becomes a map.
-pub(crate) fn child_or_insert<'a>(parent: &'a mut Value, key: Cow<'static, str>) -> &'a mut Value {
+/// Adds or replaces a key. `parent` becomes a map.
+fn set_child<'a>(parent: &mut Value<'a>, key: Cow<'a, str>, value: Value<'a>) {
     let pairs = make_map(parent);
-    let at = pairs.iter().position(|(other, _)| *other == key).unwrap_or(pairs.len());
+    match pairs.iter_mut().find(|(other, _)| *other == key) {
+        Some((_, old)) => *old = value,
+        None => pairs.push((key, value)),
+    }
+}
+
+/// Adds or replaces several keys. `parent` becomes a map.
+pub(crate) fn merge<'a>(
+    parent: &mut Value<'a>,
+    pairs: impl ExactSizeIterator<Item = (Cow<'a, str>, Value<'a>)>,
+) {
+    let target = make_map(parent);
+    target.reserve(pairs.len());
+
+    let mut keys = UniqueKeys::of(target);
+    for (key, value) in pairs {
+        keys.upsert(target, key, value);
+    }
+}
+
+/// Returns the value of a key, which is added if it is missing. `parent` becomes a map.
+pub(crate) fn child_or_insert<'p, 'a>(parent: &'p mut Value<'a>, key: &str) -> &'p mut Value<'a> {
+    let pairs = make_map(parent);
+    let at = pairs.iter().position(|(other, _)| other == key).unwrap_or(pairs.len());
     if at == pairs.len() {
-        pairs.push((key, Value::Empty));
+        pairs.push((key.to_owned().into(), Value::Empty));
     }
     &mut pairs[at].1
 }
 
 /// Returns a copy of a string as a value.
-pub(crate) fn text_value(text: &str) -> Value {
+pub(crate) fn text_value<'a>(text: &str) -> Value<'a> {
     Value::from(text.to_owned())
 }
 
 /// Returns the type of a value, for error messages.
-pub(crate) fn type_name(value: &Value) -> &'static str {
+pub(crate) fn type_name(value: &Value<'_>) -> &'static str {
     match value {
         Value::Empty => "nil",
         Value::Text(_) => "a string",
@@ -154,7 +198,7 @@ pub(crate) fn type_name(value: &Value) -> &'static str {
 }
 
 /// Returns the text of a string value.
-pub(crate) fn expect_text(value: &Value) -> Result<&str, String> {
+pub(crate) fn expect_text<'v>(value: &'v Value<'_>) -> Result<&'v str, String> {
     value.as_text().ok_or_else(|| format!("expected a string, but found {}", type_name(value)))
 }
 

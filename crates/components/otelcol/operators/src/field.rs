@@ -2,9 +2,7 @@
 
 use std::fmt;
 
-use model::key_index::KeyIndex;
-
-use crate::entry::{Entry, Value, child, child_or_insert, make_map, remove_child};
+use crate::entry::{Entry, Value, child, child_or_insert, merge, remove_child};
 
 /// The part of an entry at which a field starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +25,7 @@ impl Root {
         }
     }
 
-    pub fn of(self, entry: &Entry) -> &Value {
+    pub fn of<'e, 'a>(self, entry: &'e Entry<'a>) -> &'e Value<'a> {
         match self {
             Self::Body => &entry.body,
             Self::Attributes => &entry.attributes,
@@ -35,7 +33,7 @@ impl Root {
         }
     }
 
-    fn of_mut(self, entry: &mut Entry) -> &mut Value {
+    fn of_mut<'e, 'a>(self, entry: &'e mut Entry<'a>) -> &'e mut Value<'a> {
         match self {
             Self::Body => &mut entry.body,
             Self::Attributes => &mut entry.attributes,
@@ -85,12 +83,12 @@ impl Field {
         Ok(self)
     }
 
-    pub fn get<'a>(&self, entry: &'a Entry) -> Option<&'a Value> {
+    pub fn get<'e, 'a>(&self, entry: &'e Entry<'a>) -> Option<&'e Value<'a>> {
         self.keys.iter().try_fold(self.root.of(entry), |parent, key| child(parent, key))
     }
 
     /// Like [`Field::get`], with an error if the field is missing.
-    pub fn require<'a>(&self, entry: &'a Entry) -> Result<&'a Value, String> {
+    pub fn require<'e, 'a>(&self, entry: &'e Entry<'a>) -> Result<&'e Value<'a>, String> {
         self.get(entry).ok_or_else(|| self.missing())
     }
 
@@ -100,22 +98,14 @@ impl Field {
     }
 
     /// Returns the value for writing. Missing parents are created.
-    pub fn slot<'a>(&self, entry: &'a mut Entry) -> &'a mut Value {
-        self.keys
-            .iter()
-            .fold(self.root.of_mut(entry), |parent, key| child_or_insert(parent, key.clone().into()))
+    pub fn slot<'e, 'a>(&self, entry: &'e mut Entry<'a>) -> &'e mut Value<'a> {
+        self.keys.iter().fold(self.root.of_mut(entry), |parent, key| child_or_insert(parent, key))
     }
 
     /// Sets the field. A map is merged into an existing map.
-    pub fn set(&self, entry: &mut Entry, value: Value) -> Result<(), String> {
+    pub fn set<'a>(&self, entry: &mut Entry<'a>, value: Value<'a>) -> Result<(), String> {
         match value {
-            Value::Map(pairs) => {
-                let target = make_map(self.slot(entry));
-                let mut index = KeyIndex::default();
-                for (key, value) in pairs {
-                    index.upsert(target, key, value);
-                }
-            }
+            Value::Map(pairs) => merge(self.slot(entry), pairs.into_iter()),
             _ if self.keys.is_empty() && self.root != Root::Body => {
                 return Err(format!("only a map can be written to `{self}`; add a key, as in {self}.name"));
             }
@@ -124,7 +114,7 @@ impl Field {
         Ok(())
     }
 
-    pub fn remove(&self, entry: &mut Entry) -> Option<Value> {
+    pub fn remove<'a>(&self, entry: &mut Entry<'a>) -> Option<Value<'a>> {
         let mut parent = self.root.of_mut(entry);
         let Some((last, keys)) = self.keys.split_last() else {
             let empty = if self.root == Root::Body { Value::Empty } else { Value::Map(Vec::new()) };

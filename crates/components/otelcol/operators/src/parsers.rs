@@ -1,6 +1,9 @@
 //! The operators that parse text into structured values, and the settings that they share.
 
-use ottl::parsing::{self, JsonNumbers, Pattern};
+use std::borrow::Cow;
+
+use otlp::JsonNumbers;
+use ottl::parsing::{self, Pattern};
 
 use crate::compile::Transform;
 use crate::entry::{Entry, Map, Value, expect_text, text_value, type_name};
@@ -34,12 +37,24 @@ impl ParserSettings {
     }
 
     /// Returns the text to parse.
-    pub fn input<'a>(&self, entry: &'a Entry) -> Result<&'a str, String> {
+    pub fn input<'e>(&self, entry: &'e Entry<'_>) -> Result<&'e str, String> {
         expect_text(self.from.require(entry)?)
     }
 
+    /// Applies `parse` to the text. The value borrows from the receiver's input if the text does.
+    pub fn parse<'a, T>(
+        &self,
+        entry: &Entry<'a>,
+        parse: impl for<'t> FnOnce(&'t str) -> Result<(Value<'t>, T), String>,
+    ) -> Result<(Value<'a>, T), String> {
+        match self.from.require(entry)? {
+            &Value::Text(Cow::Borrowed(text)) => parse(text),
+            other => parse(expect_text(other)?).map(|(value, details)| (value.into_owned(), details)),
+        }
+    }
+
     /// Stores the parsed value and sets the record fields. An error in one field does not skip the others.
-    pub fn store(&self, entry: &mut Entry, parsed: Value) -> Result<(), String> {
+    pub fn store<'a>(&self, entry: &mut Entry<'a>, parsed: Value<'a>) -> Result<(), String> {
         self.to.set(entry, parsed)?;
         if let Some(body) = self.body.as_ref().and_then(|field| field.get(entry)).cloned() {
             entry.body = body;
@@ -55,11 +70,11 @@ impl ParserSettings {
 /// Builds a parser. `parse` receives the text and the entry.
 fn parser(
     settings: &mut Settings,
-    parse: impl Fn(&str, &Entry) -> Result<Value, String> + Send + Sync + 'static,
+    parse: impl for<'t> Fn(&'t str, &Entry<'_>) -> Result<Value<'t>, String> + Send + Sync + 'static,
 ) -> Result<Transform, String> {
     let common = ParserSettings::new(settings)?;
-    Ok(Box::new(move |entry: &mut Entry| {
-        let parsed = parse(common.input(entry)?, entry)?;
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
+        let (parsed, ()) = common.parse(entry, |text| Ok((parse(text, entry)?, ())))?;
         common.store(entry, parsed)
     }))
 }
@@ -73,17 +88,17 @@ pub(crate) fn regex(settings: &mut Settings) -> Result<Transform, String> {
     settings.take("cache");
     parser(settings, move |text, _| {
         let captures = pattern.regex.captures(text).ok_or("the regular expression does not match")?;
-        let mut pairs = Map::new();
+        let mut pairs = Map::with_capacity(pattern.names.len());
         for (name, group) in pattern.names.iter().zip(captures.iter()) {
             if let Some(name) = name {
-                pairs.push((name.to_string().into(), text_value(group.map_or("", |group| group.as_str()))));
+                pairs.push((name.to_string().into(), group.map_or("", |group| group.as_str()).into()));
             }
         }
         Ok(Value::Map(pairs))
     })
 }
 
-pub(crate) fn json_object(text: &str, numbers: JsonNumbers) -> Result<Value, String> {
+pub(crate) fn json_object(text: &str, numbers: JsonNumbers) -> Result<Value<'_>, String> {
     match parsing::json(text, numbers)? {
         object @ Value::Map(_) => Ok(object),
         other => Err(format!("expected a JSON object, but found {}", type_name(&other))),
@@ -112,10 +127,10 @@ pub(crate) fn json_array(settings: &mut Settings) -> Result<Transform, String> {
 }
 
 /// Pairs each value with a key.
-pub(crate) fn with_keys<'a>(
-    keys: impl Iterator<Item = &'a str>,
-    values: Vec<Value>,
-) -> Result<Value, String> {
+pub(crate) fn with_keys<'k, 'a>(
+    keys: impl Iterator<Item = &'k str>,
+    values: Vec<Value<'a>>,
+) -> Result<Value<'a>, String> {
     let keys: Vec<&str> = keys.collect();
     if keys.len() != values.len() {
         return Err(format!("expected {} values, but found {}", keys.len(), values.len()));
@@ -145,8 +160,8 @@ pub(crate) fn csv(settings: &mut Settings) -> Result<Transform, String> {
     parser(settings, move |text, entry| {
         let header =
             if header.is_empty() { expect_text(attribute.require(entry)?)? } else { header.as_str() };
-        let values: Vec<Value> = if ignores_quotes {
-            text.split(delimiter.as_str()).map(text_value).collect()
+        let values: Vec<Value<'_>> = if ignores_quotes {
+            text.split(delimiter.as_str()).map(Value::from).collect()
         } else {
             parsing::csv_row(text, &delimiter, is_lazy)?.into_iter().map(Value::from).collect()
         };

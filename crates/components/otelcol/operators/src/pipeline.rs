@@ -7,7 +7,7 @@ use model::Receipt;
 use reassembly::ReleaseScope;
 
 use crate::compile::{Action, Operator, Operators};
-use crate::container::{Container, PartialLines};
+use crate::container::{Container, PartialLines, PodPath};
 use crate::entry::Entry;
 use crate::recombine::{Batches, Combined, Recombine};
 use crate::records::Records;
@@ -26,6 +26,7 @@ pub struct Pipeline {
 struct State {
     batches: Batches,
     partial_lines: PartialLines,
+    pod_path: PodPath,
     /// The number of errors since the last log message.
     errors: u64,
     logged_at: Option<Instant>,
@@ -41,13 +42,13 @@ impl Pipeline {
 
     /// Processes an entry and appends the results to `out`. An operator that buffers the entry holds a clone
     /// of `receipt`. Pass the receipt itself to [`Records::finish`].
-    pub fn process(&mut self, entry: Entry, receipt: &Receipt, out: &mut Records) {
+    pub fn process(&mut self, mut entry: Entry<'_>, receipt: &Receipt, out: &mut Records) {
         let mut run = Run { operators: &self.operators, states: &mut self.states, out };
-        run.enter(0, entry, receipt);
+        run.enter(0, &mut entry, receipt);
     }
 
     /// Processes an entry and returns the results, for entries that are not forwarded, such as file headers.
-    pub fn evaluate(&mut self, entry: Entry) -> Vec<Entry> {
+    pub fn evaluate(&mut self, entry: Entry<'_>) -> Vec<Entry<'static>> {
         let mut out = Records::unencoded();
         self.process(entry, &Receipt::default(), &mut out);
         self.flush(&mut out);
@@ -93,28 +94,28 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// Passes an entry to an operator. The index after the last operator is the output.
-    fn enter(&mut self, index: usize, mut entry: Entry, receipt: &Receipt) {
+    fn enter(&mut self, index: usize, entry: &mut Entry<'_>, receipt: &Receipt) {
         let operators = self.operators;
         let Some(operator) = operators.get(index) else { return self.out.push(entry) };
-        match operator.condition.as_ref().map_or(Ok(true), |condition| condition.matches(&entry)) {
+        match operator.condition.as_ref().map_or(Ok(true), |condition| condition.matches(entry)) {
             Ok(true) => {}
             Ok(false) => return self.forward(&operator.outputs, entry, receipt),
             Err(error) => return self.fail(index, &format!("if: {error}"), entry, receipt),
         }
 
         match &operator.action {
-            Action::Transform(transform) => match transform(&mut entry) {
+            Action::Transform(transform) => match transform(entry) {
                 Ok(()) => self.forward(&operator.outputs, entry, receipt),
                 Err(error) => self.fail(index, &error, entry, receipt),
             },
-            Action::Filter(expression, drop_ratio) => match expression.matches(&entry) {
+            Action::Filter(expression, drop_ratio) => match expression.matches(entry) {
                 Ok(true) if rand::random::<f64>() < *drop_ratio => {}
                 Ok(_) => self.forward(&operator.outputs, entry, receipt),
                 Err(error) => self.fail(index, &error, entry, receipt),
             },
             Action::Router(routes) => {
                 for route in routes {
-                    match route.select(&mut entry) {
+                    match route.select(entry) {
                         Ok(true) => return self.forward(&route.outputs, entry, receipt),
                         Ok(false) => {}
                         Err(error) => self.report(index, &error),
@@ -126,15 +127,15 @@ impl Run<'_> {
         }
     }
 
-    fn recombine(&mut self, index: usize, recombine: &Recombine, entry: Entry, receipt: &Receipt) {
-        let is_boundary = match recombine.is_boundary(&entry) {
+    fn recombine(&mut self, index: usize, recombine: &Recombine, entry: &mut Entry<'_>, receipt: &Receipt) {
+        let is_boundary = match recombine.is_boundary(entry) {
             Ok(is_boundary) => is_boundary,
             Err(error) => return self.fail(index, &error, entry, receipt),
         };
 
         let outputs = &self.operators[index].outputs;
         let batches = &mut self.states[index].batches;
-        if is_boundary && recombine.is_complete(batches, &entry) {
+        if is_boundary && recombine.is_complete(batches, entry) {
             return self.forward(outputs, entry, receipt);
         }
 
@@ -142,15 +143,21 @@ impl Run<'_> {
         self.forward_combined(outputs, released);
     }
 
-    fn parse_container(&mut self, index: usize, container: &Container, mut entry: Entry, receipt: &Receipt) {
-        let framing = match container.parse(&mut entry) {
+    fn parse_container(
+        &mut self,
+        index: usize,
+        container: &Container,
+        entry: &mut Entry<'_>,
+        receipt: &Receipt,
+    ) {
+        let framing = match container.parse(entry, &mut self.states[index].pod_path) {
             Ok(framing) => framing,
             Err(error) => return self.fail(index, &error, entry, receipt),
         };
 
         let outputs = &self.operators[index].outputs;
         let lines = &mut self.states[index].partial_lines;
-        if framing.is_whole_line(&entry, lines) {
+        if framing.is_whole_line(entry, lines) {
             return self.forward(outputs, entry, receipt);
         }
 
@@ -158,23 +165,23 @@ impl Run<'_> {
         self.forward_combined(outputs, released);
     }
 
-    fn forward(&mut self, outputs: &[usize], entry: Entry, receipt: &Receipt) {
+    fn forward(&mut self, outputs: &[usize], entry: &mut Entry<'_>, receipt: &Receipt) {
         let Some((last, others)) = outputs.split_last() else { return };
         for index in others {
-            self.enter(*index, entry.clone(), receipt);
+            self.enter(*index, &mut entry.clone(), receipt);
         }
         self.enter(*last, entry, receipt);
     }
 
     fn forward_combined(&mut self, outputs: &[usize], released: Vec<Combined>) {
-        for Combined { entry, receipt } in released {
-            self.forward(outputs, entry, &receipt);
+        for Combined { mut entry, receipt } in released {
+            self.forward(outputs, &mut entry, &receipt);
             self.out.hold(receipt);
         }
     }
 
     /// Applies `on_error`.
-    fn fail(&mut self, index: usize, error: &str, entry: Entry, receipt: &Receipt) {
+    fn fail(&mut self, index: usize, error: &str, entry: &mut Entry<'_>, receipt: &Receipt) {
         self.report(index, error);
         let operators = self.operators;
         if !operators[index].drops_on_error {

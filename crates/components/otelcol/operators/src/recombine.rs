@@ -36,13 +36,13 @@ pub(crate) type Batches = HeldRecords<String, BatchHead>;
 
 pub(crate) struct BatchHead {
     /// The entry that receives the combined text. Its combined field is empty until then.
-    entry: Entry,
+    entry: Entry<'static>,
     has_boundary: bool,
 }
 
 /// A combined entry and the receipt that covers its parts.
 pub(crate) struct Combined {
-    pub entry: Entry,
+    pub entry: Entry<'static>,
     pub receipt: Receipt,
 }
 
@@ -82,17 +82,17 @@ impl Recombine {
     }
 
     /// Evaluates `is_first_entry` or `is_last_entry`.
-    pub fn is_boundary(&self, entry: &Entry) -> Result<bool, String> {
+    pub fn is_boundary(&self, entry: &Entry<'_>) -> Result<bool, String> {
         self.boundary.matches(entry)
     }
 
     /// Entries without the source field share one batch for each file.
-    fn source<'a>(&self, entry: &'a Entry) -> &'a str {
+    fn source<'a>(&self, entry: &'a Entry<'_>) -> &'a str {
         self.source.get(entry).and_then(Value::as_text).or(entry.file.as_deref()).unwrap_or_default()
     }
 
     /// Returns whether a boundary entry is a batch by itself, and so needs no buffering.
-    pub fn is_complete(&self, batches: &Batches, entry: &Entry) -> bool {
+    pub fn is_complete(&self, batches: &Batches, entry: &Entry<'_>) -> bool {
         !self.is_boundary_first && batches.get(self.source(entry)).is_none()
     }
 
@@ -100,13 +100,13 @@ impl Recombine {
     pub fn add(
         &self,
         batches: &mut Batches,
-        mut entry: Entry,
+        entry: &mut Entry<'_>,
         is_boundary: bool,
         receipt: &Receipt,
     ) -> Vec<Combined> {
         let mut released = Vec::new();
-        let source = self.source(&entry).to_owned();
-        let part = self.field.get(&entry).and_then(Value::as_text).map(str::to_owned);
+        let source = self.source(entry).to_owned();
+        let part = self.field.get(entry).and_then(Value::as_text).map(str::to_owned);
 
         let mut previous = batches.remove(&source);
         if part.is_none() || (is_boundary && self.is_boundary_first) {
@@ -115,21 +115,21 @@ impl Recombine {
 
         // Merging an entry that has no text would discard its content.
         let Some(part) = part else {
-            released.push(Combined { entry, receipt: receipt.clone() });
+            released.push(Combined { entry: entry.take_owned(), receipt: receipt.clone() });
             return released;
         };
-        *self.field.slot(&mut entry) = Value::Empty;
+        *self.field.slot(entry) = Value::Empty;
 
         let mut batch = if let Some(mut batch) = previous {
             if self.keeps_newest {
-                batch.head.entry = entry;
+                batch.head.entry = entry.take_owned();
             }
             batch
         } else {
             if batches.len() >= self.max_sources {
                 released.extend(self.release(batches, ReleaseScope::All));
             }
-            HeldRecord::new(BatchHead { entry, has_boundary: false })
+            HeldRecord::new(BatchHead { entry: entry.take_owned(), has_boundary: false })
         };
         batch.append(&self.separator, &part, [receipt.clone()]);
         batch.head.has_boundary |= is_boundary;

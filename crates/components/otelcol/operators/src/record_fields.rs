@@ -30,7 +30,7 @@ pub(crate) fn time(settings: &mut Settings) -> Result<Transform, String> {
     };
     add_abbreviations(settings, &mut parser)?;
 
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         entry.time = unix_nanos(parser.parse(expect_text(from.require(entry)?)?)?)?;
         Ok(())
     }))
@@ -68,7 +68,7 @@ fn epoch_time(from: Field, layout: &str) -> Result<Transform, String> {
     let unit = NANOS_PER_SECOND / 10_i128.pow(u32::from(places));
     let integer =
         |text: &str| text.parse::<i64>().map(i128::from).map_err(|_| "the time is not an epoch time");
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let text = match from.require(entry)? {
             Value::Text(text) => text.to_string(),
             Value::Int(number) if has_seconds => format!("{number}.0"),
@@ -113,7 +113,7 @@ impl Severities {
         severities
     }
 
-    fn add(&mut self, value: &Value, severity: u8) -> Result<(), String> {
+    fn add(&mut self, value: &Value<'_>, severity: u8) -> Result<(), String> {
         let range = match (value, child(value, "min"), child(value, "max")) {
             (Value::List(values), ..) => {
                 return values.iter().try_for_each(|value| self.add(value, severity));
@@ -162,7 +162,7 @@ pub(crate) fn severity(settings: &mut Settings) -> Result<Transform, String> {
         }
         Some(other) => return Err(mismatch("mapping", "an object", &other)),
     }
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let text = match from.require(entry)? {
             Value::Text(text) => text.to_string(),
             Value::Int(number) => number.to_string(),
@@ -182,7 +182,7 @@ pub(crate) fn trace(settings: &mut Settings) -> Result<Transform, String> {
         Ok(field.unwrap_or_else(|| Field::new(Root::Body, &[key])))
     };
     let (trace_id, span_id, flags) = (source("trace_id")?, source("span_id")?, source("trace_flags")?);
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let mut result = Ok(());
         entry.trace_id = hex_field(&trace_id, entry, &mut result);
         entry.span_id = hex_field(&span_id, entry, &mut result);
@@ -194,7 +194,7 @@ pub(crate) fn trace(settings: &mut Settings) -> Result<Transform, String> {
 /// Decodes a hexadecimal field, which is padded or truncated to `N` bytes. An error is stored in `result`.
 fn hex_field<const N: usize>(
     field: &Field,
-    entry: &Entry,
+    entry: &Entry<'_>,
     result: &mut Result<(), String>,
 ) -> Option<[u8; N]> {
     let text = field.get(entry)?.to_text();
@@ -208,7 +208,7 @@ fn hex_field<const N: usize>(
 
 pub(crate) fn scope_name(settings: &mut Settings) -> Result<Transform, String> {
     let from = settings.required_field("parse_from")?;
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let name = expect_text(from.require(entry)?)?.to_owned();
         entry.scope_name = name;
         Ok(())

@@ -10,13 +10,13 @@ use crate::field::Field;
 
 /// The keys of an object that have not been read yet.
 pub(crate) struct Settings {
-    pairs: Map,
+    pairs: Map<'static>,
     /// The unread keys of nested objects.
     unknown: Vec<String>,
 }
 
 impl Settings {
-    pub fn new(value: Value) -> Result<Self, String> {
+    pub fn new(value: Value<'static>) -> Result<Self, String> {
         match value {
             Value::Map(pairs) => Ok(Self { pairs, unknown: Vec::new() }),
             other => Err(format!("expected an object, but found {}", type_name(&other))),
@@ -29,7 +29,7 @@ impl Settings {
     }
 
     /// Reads a key of any type. Null counts as missing.
-    pub fn take(&mut self, key: &str) -> Option<Value> {
+    pub fn take(&mut self, key: &str) -> Option<Value<'static>> {
         let at = self.pairs.iter().position(|(other, _)| other == key)?;
         Some(self.pairs.remove(at).1).filter(|value| *value != Value::Empty)
     }
@@ -149,7 +149,7 @@ impl Settings {
     pub fn read_object<T>(
         &mut self,
         key: &str,
-        value: Value,
+        value: Value<'static>,
         read: impl FnOnce(&mut Self) -> Result<T, String>,
     ) -> Result<T, String> {
         let in_key = |error: String| format!("`{key}`: {error}");
@@ -164,12 +164,12 @@ pub(crate) fn missing(key: &str) -> String {
     format!("`{key}` is required")
 }
 
-pub(crate) fn mismatch(key: &str, expected: &str, actual: &Value) -> String {
+pub(crate) fn mismatch(key: &str, expected: &str, actual: &Value<'_>) -> String {
     format!("`{key}` must be {expected}, but is {}", type_name(actual))
 }
 
 /// Converts a value of the configuration language.
-pub(crate) fn convert(value: &syntax::Value) -> Result<Value, String> {
+pub(crate) fn convert(value: &syntax::Value) -> Result<Value<'static>, String> {
     if let Some(values) = value.as_array() {
         return Ok(Value::List(values.iter().map(convert).collect::<Result<_, _>>()?));
     }

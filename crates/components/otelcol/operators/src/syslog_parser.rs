@@ -53,7 +53,7 @@ pub struct SyslogParser {
 
 /// A parsed message.
 struct Parsed {
-    fields: Map,
+    fields: Map<'static>,
     time: u64,
     priority: Option<u8>,
 }
@@ -112,7 +112,7 @@ impl SyslogParser {
     ///
     /// # Errors
     /// Returns an error, which does not quote the message, if the body is not in the configured format.
-    pub fn apply(&self, entry: &mut Entry) -> Result<(), String> {
+    pub fn apply(&self, entry: &mut Entry<'_>) -> Result<(), String> {
         let Parsed { fields, time, priority } = self.parse(expect_text(&entry.body)?, entry.observed_time)?;
         for (key, value) in fields {
             entry.set_attribute(key, value);
@@ -153,7 +153,7 @@ impl SyslogParser {
     }
 }
 
-fn fields(message: &Message<'_>, priority: Option<u8>) -> Map {
+fn fields(message: &Message<'_>, priority: Option<u8>) -> Map<'static> {
     let mut fields = Map::new();
     for (key, text) in [
         ("hostname", message.host),
@@ -181,7 +181,7 @@ fn fields(message: &Message<'_>, priority: Option<u8>) -> Map {
 }
 
 /// Returns a map of elements, each a map of its parameters. For a repeated name, the last value wins.
-fn structured_data(message: &Message<'_>) -> Value {
+fn structured_data(message: &Message<'_>) -> Value<'static> {
     let mut elements: BTreeMap<&str, BTreeMap<&str, &str>> = BTreeMap::new();
     // The parameters of an element share its ID. Comparing a long ID for each of them takes quadratic time.
     for element in message.structured_data.chunk_by(|a, b| std::ptr::eq(a.0, b.0)) {
@@ -190,7 +190,7 @@ fn structured_data(message: &Message<'_>) -> Value {
     }
     let mut pairs = Map::new();
     for (id, parameters) in elements {
-        let parameters: Map = parameters
+        let parameters: Map<'static> = parameters
             .into_iter()
             .map(|(name, value)| (Cow::Owned(name.to_owned()), text_value(value)))
             .collect();
@@ -199,7 +199,7 @@ fn structured_data(message: &Message<'_>) -> Value {
     Value::Map(pairs)
 }
 
-fn set_severity(entry: &mut Entry, priority: Option<u8>) {
+fn set_severity(entry: &mut Entry<'_>, priority: Option<u8>) {
     if let Some(priority) = priority {
         let (number, text) = SEVERITIES[usize::from(priority % 8)];
         entry.severity = number;
@@ -221,7 +221,7 @@ pub(crate) fn build(settings: &mut Settings) -> Result<Transform, String> {
         non_transparent_framing_trailer: &trailer,
     })?;
     let common = ParserSettings::new(settings)?;
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let Parsed { fields, time, priority } = parser.parse(common.input(entry)?, entry.observed_time)?;
         entry.time = time;
         set_severity(entry, priority);

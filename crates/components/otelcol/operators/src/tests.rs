@@ -19,14 +19,14 @@ fn compile(operators: &str) -> Result<Operators, String> {
     decoded.map(|arguments| arguments.operators).map_err(|errors| format!("{errors:?}"))
 }
 
-fn entry(line: &str) -> Entry {
-    let mut entry = Entry::new(line.to_owned().into(), 1);
+fn entry(line: &str) -> Entry<'_> {
+    let mut entry = Entry::new(line.into(), 1);
     entry.set_attribute("log.file.path", "/var/log/pods/shop_web-1_0a-1b/app/3.log".into());
     entry
 }
 
 /// Formats the fields of an entry that are set.
-fn describe(mut entry: Entry) -> String {
+fn describe(mut entry: Entry<'_>) -> String {
     entry.remove_attribute("log.file.path");
     let parts = [
         entry.body.to_text().into_owned(),
@@ -215,7 +215,7 @@ fn position_stays_before_buffered_lines() {
     assert!(feed(4, "P d").is_none());
     assert_eq!(ledger.acknowledged(), 0);
     let validated = Telemetry::validate(Kind::Logs, telemetry.parts()[0].bytes.clone()).unwrap();
-    let body = validated.log_records().next().unwrap().body().map(otlp::Value::into_owned);
+    let body = validated.log_records().next().unwrap().body().map(Value::into_owned);
     assert_eq!(body, Some(Value::from("ab\nc;")));
     for part in telemetry.into_parts() {
         part.receipt.acknowledge();
@@ -223,6 +223,44 @@ fn position_stays_before_buffered_lines() {
     assert_eq!((ledger.acknowledged(), ledger.take_lost()), (3, None));
     drop(pipeline);
     assert_eq!(ledger.take_lost(), Some(3));
+}
+
+#[test]
+fn records_are_grouped_by_resource_in_their_order() {
+    let operators = r#"{type = "json_parser", parse_to = "resource"}"#;
+    let lines = [r#"{"a":1,"b":2}"#, r#"{"a":1,"b":2} "#, "{}", r#"{"b":2,"a":1}"#];
+    let (mut pipeline, mut out) = (Pipeline::new(&compile(operators).unwrap()), Records::default());
+
+    for line in lines {
+        pipeline.process(entry(line), &Receipt::default(), &mut out);
+    }
+
+    let telemetry = out.finish(Receipt::default()).unwrap();
+    let bodies = |group: otlp::ResourceGroup<'_>| -> Vec<String> {
+        let records = group.scopes().flat_map(|scope| scope.log_records());
+        records.map(|record| record.body().unwrap().to_text().into_owned()).collect()
+    };
+    let groups: Vec<_> = telemetry.resources().map(bodies).collect();
+    assert_eq!(groups, [vec![lines[2]], vec![lines[0], lines[1], lines[3]]]);
+}
+
+#[test]
+fn pod_metadata_follows_the_path_of_each_entry() {
+    let mut pipeline = Pipeline::new(&compile(r#"{type = "container"}"#).unwrap());
+
+    for (path, expected) in
+        [("/n_a_0/c/0.log", Some("a")), ("/other.log", None), ("/ns_bb_0/c/0.log", Some("bb"))]
+    {
+        for path in [Value::from(path), Value::from(path.to_owned())] {
+            let mut entry = entry("2026-01-02T03:04:05Z stdout F a");
+            entry.set_attribute("log.file.path", path);
+
+            let entries = pipeline.evaluate(entry);
+
+            let pod = crate::entry::child(&entries[0].resource, "k8s.pod.name");
+            assert_eq!(pod.and_then(Value::as_text), expected);
+        }
+    }
 }
 
 #[test]

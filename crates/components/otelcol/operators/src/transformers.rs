@@ -13,7 +13,7 @@ use crate::settings::{Settings, missing};
 const ANSI_CONTROL_SEQUENCES: &str = r"\x1B\[[0-?]*[ -/]*[@-~]";
 
 pub(crate) fn noop(_: &mut Settings) -> Result<Transform, String> {
-    Ok(Box::new(|_: &mut Entry| Ok(())))
+    Ok(Box::new(|_: &mut Entry<'_>| Ok(())))
 }
 
 pub(crate) fn add(settings: &mut Settings) -> Result<Transform, String> {
@@ -22,9 +22,9 @@ pub(crate) fn add(settings: &mut Settings) -> Result<Transform, String> {
     let source = value.as_text().and_then(|text| text.strip_prefix("EXPR(")?.strip_suffix(')'));
     let expression =
         source.map(Expression::parse).transpose().map_err(|error| format!("`value`: {error}"))?;
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let value = match &expression {
-            Some(expression) => expression.evaluate(entry)?.into_owned(),
+            Some(expression) => expression.evaluate(entry)?.into_owned().into_owned(),
             None => value.clone(),
         };
         field.set(entry, value)
@@ -33,7 +33,7 @@ pub(crate) fn add(settings: &mut Settings) -> Result<Transform, String> {
 
 pub(crate) fn copy(settings: &mut Settings) -> Result<Transform, String> {
     let (from, to) = (settings.required_field("from")?, settings.required_field("to")?);
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let value = from.require(entry)?.clone();
         to.set(entry, value)
     }))
@@ -41,7 +41,7 @@ pub(crate) fn copy(settings: &mut Settings) -> Result<Transform, String> {
 
 pub(crate) fn move_field(settings: &mut Settings) -> Result<Transform, String> {
     let (from, to) = (settings.required_field("from")?, settings.required_field("to")?);
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let value = from.remove(entry).ok_or_else(|| from.missing())?;
         to.set(entry, value)
     }))
@@ -49,7 +49,7 @@ pub(crate) fn move_field(settings: &mut Settings) -> Result<Transform, String> {
 
 pub(crate) fn remove(settings: &mut Settings) -> Result<Transform, String> {
     let field = settings.rootable_field("field")?.ok_or_else(|| missing("field"))?;
-    Ok(Box::new(move |entry: &mut Entry| field.remove(entry).map(drop).ok_or_else(|| field.missing())))
+    Ok(Box::new(move |entry: &mut Entry<'_>| field.remove(entry).map(drop).ok_or_else(|| field.missing())))
 }
 
 pub(crate) fn retain(settings: &mut Settings) -> Result<Transform, String> {
@@ -61,8 +61,8 @@ pub(crate) fn retain(settings: &mut Settings) -> Result<Transform, String> {
     if fields.is_empty() {
         return Err(missing("fields"));
     }
-    Ok(Box::new(move |entry: &mut Entry| {
-        let values: Vec<Option<Value>> = fields.iter().map(|field| field.get(entry).cloned()).collect();
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
+        let values: Vec<Option<Value<'_>>> = fields.iter().map(|field| field.get(entry).cloned()).collect();
         // A root that no field refers to is kept whole.
         for field in &fields {
             Field::new(field.root, &[]).remove(entry);
@@ -80,7 +80,7 @@ pub(crate) fn flatten(settings: &mut Settings) -> Result<Transform, String> {
     let field = settings.required_field("field")?;
     let mut parent = field.clone();
     parent.keys.pop();
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let value = field.require(entry)?;
         if !matches!(value, Value::Map(_)) {
             return Err(format!("expected a map, but found {}", type_name(value)));
@@ -95,7 +95,7 @@ pub(crate) fn assign_keys(settings: &mut Settings) -> Result<Transform, String> 
     if keys.is_empty() {
         return Err(missing("keys"));
     }
-    Ok(Box::new(move |entry: &mut Entry| {
+    Ok(Box::new(move |entry: &mut Entry<'_>| {
         let map = match field.require(entry)? {
             Value::List(values) => with_keys(keys.iter().map(String::as_str), values.clone())?,
             other => return Err(format!("expected a list, but found {}", type_name(other))),
@@ -106,7 +106,7 @@ pub(crate) fn assign_keys(settings: &mut Settings) -> Result<Transform, String> 
 
 /// Builds an operator that rewrites a string field. It skips entries without the field.
 fn rewrite(field: Field, edit: impl Fn(&str) -> Result<String, String> + Send + Sync + 'static) -> Transform {
-    Box::new(move |entry: &mut Entry| {
+    Box::new(move |entry: &mut Entry<'_>| {
         let Some(value) = field.get(entry) else { return Ok(()) };
         let text = edit(expect_text(value)?)?;
         field.set(entry, text.into())

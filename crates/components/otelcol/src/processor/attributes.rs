@@ -174,7 +174,7 @@ impl CompiledAction {
         match self {
             Self::Set { overwrite, insert, key, source } => {
                 let found = match source {
-                    Source::Fixed(value) => Some(value.clone()),
+                    Source::Fixed(value) => Some(value.to_borrowed()),
                     Source::Attribute(source_key) => attributes.get(source_key),
                     Source::Origin(name) => origin.and_then(|origin| origin_value(origin, name)),
                 };
@@ -183,11 +183,11 @@ impl CompiledAction {
                     attributes.set(key, &value);
                 }
             }
-            Self::Delete(key, pattern) => {
-                let should_remove = |name: &str| {
-                    name == key || pattern.as_ref().is_some_and(|pattern| pattern.is_match(name))
-                };
-                attributes.retain(|name| !should_remove(name));
+            Self::Delete(key, None) => {
+                attributes.remove(key);
+            }
+            Self::Delete(key, Some(pattern)) => {
+                attributes.retain(|name| name != key && !pattern.is_match(name))
             }
             Self::Hash(key, pattern) => {
                 if let Some(value) = attributes.get(key) {

@@ -31,6 +31,12 @@ impl<'m, 'a> Attributes<'m, 'a> {
         self.message.attributes(self.number)
     }
 
+    /// Returns whether an encoded `KeyValue` message has more than `limit` bytes.
+    #[must_use]
+    pub fn has_pair_larger_than(self, limit: usize) -> bool {
+        self.message.encoded_len() > limit && self.encoded().any(|pair| pair.len() > limit)
+    }
+
     /// Iterates over the encoded `KeyValue` messages, for hashes and sizes.
     pub fn encoded(self) -> impl Iterator<Item = &'m [u8]> {
         self.message.payloads(self.number)

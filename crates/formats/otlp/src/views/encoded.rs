@@ -48,12 +48,14 @@ impl<'a> Message<'a> {
     /// Returns the nested messages in a field.
     pub(crate) fn messages<M>(&self, number: u32) -> Vec<Encoded<'a, M>> {
         let mut messages = Vec::new();
-        self.for_each_field(&mut |other, field| {
-            if let (true, FieldValue::Bytes(content)) = (other == number, field) {
-                messages.push(Encoded::from_bytes(content.clone()));
-            }
-            true
-        });
+        self.for_each_field(
+            |other| other == number,
+            |_, field| {
+                if let FieldValue::Bytes(content) = field {
+                    messages.push(Encoded::from_bytes(content));
+                }
+            },
+        );
         messages
     }
 

@@ -50,6 +50,11 @@ impl MetricKind {
         Self::ALL.into_iter().find(|kind| kind.field_number() == number)
     }
 
+    /// Returns whether a field of `Metric` holds data.
+    pub(crate) fn is_field_number(number: u32) -> bool {
+        Self::from_field_number(number).is_some()
+    }
+
     /// Returns whether metrics of this type have an aggregation temporality.
     #[must_use]
     pub const fn has_temporality(self) -> bool {
@@ -78,20 +83,17 @@ impl<'a> Metric<'a> {
     #[must_use]
     pub fn data(&self) -> Option<MetricData<'a>> {
         let mut data = None;
-        self.0.for_each_field(&mut |number, field| {
+        self.0.for_each_field(MetricKind::is_field_number, |number, field| {
             if let (Some(kind), FieldValue::Bytes(content)) = (MetricKind::from_field_number(number), field) {
-                data = Some(MetricData { kind, message: Message::from_cow(content.clone()) });
+                data = Some(MetricData { kind, message: Message::from_cow(content) });
             }
-            true
         });
         data
     }
 
     /// Replaces the data, and with it the type of the metric.
     pub fn set_data(&mut self, data: &MetricData<'_>) {
-        for kind in MetricKind::ALL {
-            self.0.replace(kind.field_number(), []);
-        }
+        self.0.hide(MetricKind::is_field_number);
         self.0.replace(data.kind.field_number(), [FieldValue::Bytes(data.message.to_vec().into())]);
     }
 }

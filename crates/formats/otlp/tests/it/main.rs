@@ -108,6 +108,44 @@ proptest! {
     }
 
     #[test]
+    fn scattered_edits_change_only_their_items(kind in kinds(), seed in any::<u64>(), rarity in 6_u64..40) {
+        let telemetry = Telemetry::validate(kind, request(kind, seed)).unwrap();
+        let (mut random, mut expected) = (Random(seed | 1), Vec::new());
+
+        let edited = telemetry.rewrite(Level::Item, &mut |entry| {
+            // The longest value changes the width of every enclosing length.
+            let value = Value::from("v".repeat([1, 200, 20_000][random.below(3) as usize]));
+            match random.below(rarity) {
+                0 | 1 => return false,
+                2 => entry.attributes_mut().set("new", &value),
+                3 => entry.scope.attributes_mut().set("new", &value),
+                4 => entry.resource.attributes_mut().set("new", &value),
+                5 => entry.metric.metadata_mut().set("new", &value),
+                _ => {}
+            }
+            expected.push(Vec::new());
+            entry.write_item(expected.last_mut().unwrap());
+            true
+        });
+
+        prop_assert_eq!(decode_with_prost(kind, &concat_parts(&edited)).0, expected.len());
+        prop_assert_eq!(edited.items(), expected.len());
+        prop_assert_eq!(encoded_items(&edited), expected);
+    }
+
+    #[test]
+    fn unedited_request_is_not_copied(kind in kinds(), seed in any::<u64>()) {
+        let bytes = request(kind, seed);
+        prop_assume!(!bytes.is_empty());
+
+        let edited = Telemetry::validate(kind, bytes.clone()).unwrap().rewrite(Level::Item, &mut |entry| {
+            !entry.attributes_mut().remove("missing")
+        });
+
+        prop_assert_eq!(edited.parts()[0].bytes.as_ptr(), bytes.as_ptr());
+    }
+
+    #[test]
     fn split_preserves_items_and_respects_limit(kind in kinds(), seed in any::<u64>(), max in 1_usize..9) {
         let bytes = request(kind, seed);
         let telemetry = Telemetry::validate(kind, bytes).unwrap();

@@ -182,7 +182,7 @@ fn truncate_all(arguments: &Arguments, entry: &mut Entry<'_>, scratch: &mut Scra
     let path = arguments.path(0)?;
     // In the common case, no encoded pair exceeds the limit, so nothing needs to be decoded.
     if let Some((get, _)) = path.attribute_map()
-        && get(entry).encoded().all(|pair| pair.len() <= limit)
+        && !get(entry).has_pair_larger_than(limit)
     {
         return Ok(());
     }

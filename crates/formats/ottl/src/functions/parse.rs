@@ -1,10 +1,9 @@
 //! Functions that parse structured text.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 
 use model::key_index::KeyIndex;
-use otlp::Value;
-use serde_json::value::RawValue;
+use otlp::{JsonNumbers, Value};
 
 use super::ParameterType::{Any, Map, Text, TextLiteral};
 use super::lists::{check_delimiters, delimiters};
@@ -53,14 +52,26 @@ fn parse_json<'v>(
     arguments: &'v Arguments,
     eval_context: EvalContext<'_, 'v>,
 ) -> Result<Datum<'v>, RunError> {
-    let text = arguments.text(0, eval_context)?;
-    let json = text.trim_ascii();
-    if !json.starts_with(['[', '{']) {
-        return Err("expected a JSON array or object".into());
+    let value = match arguments.text(0, eval_context)? {
+        Cow::Borrowed(text) => json(text, JsonNumbers::Doubles, normalize_json),
+        Cow::Owned(text) => json(&text, JsonNumbers::Doubles, normalize_json).map(Value::into_owned),
+    };
+    Ok(Datum::Plain(value?))
+}
+
+/// Parses a JSON array or object. If it is invalid, the result of `repair` is parsed instead.
+pub(super) fn json(
+    text: &str,
+    numbers: JsonNumbers,
+    repair: fn(&str) -> String,
+) -> Result<Value<'_>, String> {
+    let text = text.trim_ascii();
+    if !text.starts_with(['[', '{']) {
+        return Err("expected a JSON array or object".to_owned());
     }
-    let value = from_json(json, MAX_DEPTH, JsonNumbers::Doubles)
-        .or_else(|_| from_json(&normalize_json(json), MAX_DEPTH, JsonNumbers::Doubles));
-    Ok(Datum::Plain(value.map_err(|error| format!("invalid JSON: {error}"))?))
+    Value::parse_json(text, numbers)
+        .or_else(|_| Value::parse_json(&repair(text), numbers).map(Value::into_owned))
+        .map_err(|error| format!("invalid JSON: {error}"))
 }
 
 /// Rewrites the invalid JSON that the reference implementation accepts: unpaired surrogates, control
@@ -89,55 +100,6 @@ fn normalize_json(json: &str) -> String {
         rest = &rest[len..];
     }
     out
-}
-
-/// The maximum nesting depth of lists and maps, which matches that of `serde_json`.
-pub(super) const MAX_DEPTH: usize = 128;
-
-/// How JSON numbers are converted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum JsonNumbers {
-    /// All numbers become doubles, as in the reference implementation.
-    Doubles,
-    /// Integers that fit in 64 bits remain integers.
-    KeepIntegers,
-}
-
-/// Converts JSON to a value. Numbers are parsed from their text, because `serde_json` can be off in the last
-/// digit.
-pub(super) fn from_json(
-    json: &str,
-    depth: usize,
-    numbers: JsonNumbers,
-) -> Result<Value<'static>, Box<dyn std::error::Error>> {
-    let inner =
-        |raw: &RawValue| from_json(raw.get(), depth.checked_sub(1).ok_or("nested too deeply")?, numbers);
-    Ok(match json.bytes().next() {
-        Some(b'[') => {
-            let values: Vec<&RawValue> = serde_json::from_str(json)?;
-            Value::List(values.into_iter().map(inner).collect::<Result<_, _>>()?)
-        }
-        Some(b'{') => {
-            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(json)?;
-            let pairs = fields.into_iter().map(|(key, raw)| inner(raw).map(|value| (key.into(), value)));
-            Value::Map(pairs.collect::<Result<_, _>>()?)
-        }
-        Some(b'"') => serde_json::from_str::<String>(json)?.into(),
-        Some(b'n') => Value::Empty,
-        Some(flag @ (b't' | b'f')) => Value::Bool(flag == b't'),
-        _ => {
-            if numbers == JsonNumbers::KeepIntegers
-                && let Ok(number) = json.parse::<i64>()
-            {
-                return Ok(Value::Int(number));
-            }
-            let number = json.parse::<f64>()?;
-            if !number.is_finite() {
-                return Err("a number is too large".into());
-            }
-            Value::Double(number)
-        }
-    })
 }
 
 fn parse_key_value<'v>(
@@ -269,7 +231,7 @@ fn parse_severity<'v>(
 
 fn matches_criterion(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, RunError> {
     let Value::Map(pairs) = criterion else { return Err("a criterion must be a map".into()) };
-    let get = |pairs: &[(std::borrow::Cow<'_, str>, Value<'_>)], key: &str| {
+    let get = |pairs: &[(Cow<'_, str>, Value<'_>)], key: &str| {
         pairs.iter().find(|(other, _)| other == key).map(|(_, value)| value.clone().into_owned())
     };
     let mut is_met = false;
@@ -298,25 +260,4 @@ fn matches_criterion(value: &Datum<'_>, criterion: &Value<'_>) -> Result<bool, R
         is_met |= matches!(value, Datum::Plain(Value::Int(number)) if (min..=max).contains(number));
     }
     Ok(is_met)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn json_numbers_keep_full_precision() {
-        for number in [0.214_285_714_285_714_27, 1_712_345_678.123_456_7, 985.690_694_632_869_5, -1e-300] {
-            let read = from_json(&format!("[ {number:?} , null]"), MAX_DEPTH, JsonNumbers::Doubles).unwrap();
-            assert_eq!(read, Value::List(vec![Value::Double(number), Value::Empty]));
-        }
-    }
-
-    #[test]
-    fn excessive_json_depth_and_magnitude_are_rejected() {
-        let nested = |depth| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
-        assert!(from_json(&nested(100), MAX_DEPTH, JsonNumbers::Doubles).is_ok());
-        assert!(from_json(&nested(10_000), MAX_DEPTH, JsonNumbers::Doubles).is_err());
-        assert!(from_json("[1e999]", MAX_DEPTH, JsonNumbers::Doubles).is_err());
-    }
 }

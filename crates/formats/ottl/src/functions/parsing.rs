@@ -1,10 +1,9 @@
 //! The text parsers behind the OTTL functions, for the log operators that read the same formats.
 
 use jiff::tz::TimeZone;
-use otlp::Value;
+use otlp::{JsonNumbers, Value};
 
 use super::locale::Locale;
-pub use super::parse::JsonNumbers;
 pub use super::pattern::Pattern;
 use super::time_layout::TimeLayout;
 use super::{csv, parse, url};
@@ -13,15 +12,10 @@ use super::{csv, parse, url};
 ///
 /// # Errors
 /// Returns an error if the text is not a JSON array or object.
-pub fn json(text: &str, numbers: JsonNumbers) -> Result<Value<'static>, String> {
-    let text = text.trim_ascii();
-    if !text.starts_with(['[', '{']) {
-        return Err("expected a JSON array or object".to_owned());
-    }
-    let read = |text: &str| parse::from_json(text, parse::MAX_DEPTH, numbers);
-    read(text)
-        .or_else(|_| read(&escape_controls(&String::from_utf8_lossy(&model::repair_json(text.as_bytes())))))
-        .map_err(|error| format!("invalid JSON: {error}"))
+pub fn json(text: &str, numbers: JsonNumbers) -> Result<Value<'_>, String> {
+    parse::json(text, numbers, |text| {
+        escape_controls(&String::from_utf8_lossy(&model::repair_json(text.as_bytes())))
+    })
 }
 
 /// Escapes the control characters in JSON strings. Applications that format JSON by hand write raw tabs and

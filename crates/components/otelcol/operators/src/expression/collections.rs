@@ -8,7 +8,7 @@ use crate::entry::{Value, type_name};
 const MAX_RANGE_LEN: i64 = 10_000;
 
 /// Converts an index or a bound. Numbers from JSON are floats, so whole floats count as integers.
-pub(super) fn integer(value: &Value) -> Result<i64, String> {
+pub(super) fn integer(value: &Value<'_>) -> Result<i64, String> {
     match value {
         Value::Int(number) => Ok(*number),
         Value::Double(number) if number.fract() == 0.0 => Ok(*number as i64),
@@ -17,7 +17,7 @@ pub(super) fn integer(value: &Value) -> Result<i64, String> {
 }
 
 /// Evaluates `parent[from:to]`. A string is sliced by characters.
-pub(super) fn slice(parent: &Value, from: &Value, to: &Value) -> Result<Value, String> {
+pub(super) fn slice<'a>(parent: &Value<'a>, from: &Value<'_>, to: &Value<'_>) -> Result<Value<'a>, String> {
     match parent {
         Value::List(values) => Ok(Value::List(values[bounds(from, to, values.len())?].to_vec())),
         Value::Text(text) => {
@@ -29,14 +29,14 @@ pub(super) fn slice(parent: &Value, from: &Value, to: &Value) -> Result<Value, S
     }
 }
 
-fn bounds(from: &Value, to: &Value, length: usize) -> Result<Range<usize>, String> {
+fn bounds(from: &Value<'_>, to: &Value<'_>, length: usize) -> Result<Range<usize>, String> {
     let start = position(from, length)?.unwrap_or(0);
     let end = position(to, length)?.unwrap_or(length);
     Ok(start.min(end)..end)
 }
 
 /// Converts a bound to a position of at most `length`. A negative bound counts from the end.
-fn position(bound: &Value, length: usize) -> Result<Option<usize>, String> {
+fn position(bound: &Value<'_>, length: usize) -> Result<Option<usize>, String> {
     if *bound == Value::Empty {
         return Ok(None);
     }
@@ -47,7 +47,7 @@ fn position(bound: &Value, length: usize) -> Result<Option<usize>, String> {
     Ok(Some(position.clamp(0, length) as usize))
 }
 
-pub(super) fn list_of(range: RangeInclusive<i64>) -> Result<Value, String> {
+pub(super) fn list_of(range: RangeInclusive<i64>) -> Result<Value<'static>, String> {
     if range.end().saturating_sub(*range.start()) >= MAX_RANGE_LEN {
         return Err(format!("the range has more than {MAX_RANGE_LEN} elements"));
     }
@@ -55,6 +55,6 @@ pub(super) fn list_of(range: RangeInclusive<i64>) -> Result<Value, String> {
     Ok(Value::List(range.map(Value::Int).collect()))
 }
 
-pub(super) fn is_in_range(item: &Value, range: &RangeInclusive<i64>) -> bool {
+pub(super) fn is_in_range(item: &Value<'_>, range: &RangeInclusive<i64>) -> bool {
     integer(item).is_ok_and(|number| range.contains(&number))
 }

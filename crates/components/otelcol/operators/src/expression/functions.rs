@@ -42,7 +42,7 @@ pub(super) const FUNCTIONS: &[(&str, usize, usize)] = &[
 ];
 
 /// Returns `None` if the arguments are invalid.
-pub(super) fn call(name: &str, arguments: &[Value]) -> Option<Value> {
+pub(super) fn call<'a>(name: &str, arguments: &[Value<'a>]) -> Option<Value<'a>> {
     let text = |at: usize| arguments.get(at).and_then(Value::as_text);
     Some(match (name, arguments.first()?) {
         ("abs", Value::Int(value)) => Value::Int(value.wrapping_abs()),
@@ -107,7 +107,7 @@ pub(super) fn call(name: &str, arguments: &[Value]) -> Option<Value> {
 }
 
 /// Returns the largest or the smallest of the arguments, or of the elements of a single list.
-fn extreme(arguments: &[Value], direction: Ordering) -> Option<Value> {
+fn extreme<'a>(arguments: &[Value<'a>], direction: Ordering) -> Option<Value<'a>> {
     let values = match arguments {
         [Value::List(values)] => values.as_slice(),
         _ => arguments,

@@ -1,28 +1,28 @@
 //! The functions `toJSON` and `fromJSON`.
 
-use ottl::parsing::{self, JsonNumbers};
+use otlp::JsonNumbers;
+use ottl::parsing;
 
 use crate::entry::Value;
 
 const INDENT: &str = "  ";
 
 /// Parses any JSON value. As in Go, all numbers become floats.
-pub(super) fn from_json(text: &str) -> Option<Value> {
+pub(super) fn from_json(text: &str) -> Option<Value<'static>> {
     // The parser accepts only arrays and objects.
-    let Value::List(mut values) = parsing::json(&format!("[{text}]"), JsonNumbers::Doubles).ok()? else {
-        return None;
-    };
-    values.pop().filter(|_| values.is_empty())
+    let list = format!("[{text}]");
+    let Value::List(mut values) = parsing::json(&list, JsonNumbers::Doubles).ok()? else { return None };
+    values.pop().filter(|_| values.is_empty()).map(Value::into_owned)
 }
 
 /// Formats a value as Expr does: with sorted keys, and with one element per line.
-pub(super) fn to_json(value: &Value) -> String {
+pub(super) fn to_json(value: &Value<'_>) -> String {
     let mut out = String::new();
     write_value(value, 0, &mut out);
     out
 }
 
-fn write_value(value: &Value, depth: usize, out: &mut String) {
+fn write_value(value: &Value<'_>, depth: usize, out: &mut String) {
     match value {
         Value::List(values) if !values.is_empty() => {
             for (position, value) in values.iter().enumerate() {

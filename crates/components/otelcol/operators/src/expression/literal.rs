@@ -6,7 +6,7 @@ use crate::entry::Value;
 const RADIXES: [(&str, u32); 3] = [("0x", 16), ("0o", 8), ("0b", 2)];
 
 /// Parses a token that starts with a digit. Underscores are ignored.
-pub(super) fn parse_number(token: &str) -> Option<Value> {
+pub(super) fn parse_number(token: &str) -> Option<Value<'static>> {
     let digits = token.replace('_', "").to_ascii_lowercase();
 
     for (prefix, radix) in RADIXES {

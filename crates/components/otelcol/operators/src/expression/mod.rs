@@ -29,7 +29,7 @@ use crate::field::Root;
 /// A compiled expression.
 #[derive(Clone, Debug)]
 pub(crate) enum Expression {
-    Literal(Value),
+    Literal(Value<'static>),
     Root(Root),
     List(Vec<Self>),
     /// The keys and values of a map literal.
@@ -74,7 +74,7 @@ pub(crate) enum Pointer {
 }
 
 impl Pointer {
-    fn resolve(self, element: Option<Element<'_>>) -> Result<Cow<'_, Value>, String> {
+    fn resolve(self, element: Option<Element<'_>>) -> Result<Cow<'_, Value<'_>>, String> {
         let value = element.and_then(|element| match self {
             Self::Element => Some(Cow::Borrowed(element.value)),
             Self::Index => Some(Cow::Owned(Value::Int(element.index as i64))),
@@ -92,12 +92,12 @@ impl Expression {
     }
 
     /// Evaluates a condition.
-    pub fn matches(&self, entry: &Entry) -> Result<bool, String> {
+    pub fn matches(&self, entry: &Entry<'_>) -> Result<bool, String> {
         expect_bool(&*self.evaluate(entry)?)
     }
 
     /// Evaluates the expression for an entry.
-    pub fn evaluate<'a>(&'a self, entry: &'a Entry) -> Result<Cow<'a, Value>, String> {
+    pub fn evaluate<'a>(&'a self, entry: &'a Entry<'a>) -> Result<Cow<'a, Value<'a>>, String> {
         self.evaluate_in(Scope { entry, element: None, variable: None, budget: &Budget::default() })
     }
 
@@ -105,7 +105,7 @@ impl Expression {
         expect_bool(&*self.evaluate_in(scope)?)
     }
 
-    fn evaluate_in<'a>(&'a self, scope: Scope<'a, '_>) -> Result<Cow<'a, Value>, String> {
+    fn evaluate_in<'a>(&'a self, scope: Scope<'a, '_>) -> Result<Cow<'a, Value<'a>>, String> {
         let value = match self {
             Self::Literal(value) => return Ok(Cow::Borrowed(value)),
             Self::Root(root) => return Ok(Cow::Borrowed(root.of(scope.entry))),
@@ -177,11 +177,11 @@ impl Expression {
     }
 }
 
-fn evaluate_all(expressions: &[Expression], scope: Scope<'_, '_>) -> Result<Vec<Value>, String> {
+fn evaluate_all<'a>(expressions: &'a [Expression], scope: Scope<'a, '_>) -> Result<Vec<Value<'a>>, String> {
     expressions.iter().map(|expression| expression.evaluate_in(scope).map(Cow::into_owned)).collect()
 }
 
-fn evaluate_map(pairs: &[(Expression, Expression)], scope: Scope<'_, '_>) -> Result<Map, String> {
+fn evaluate_map<'a>(pairs: &'a [(Expression, Expression)], scope: Scope<'a, '_>) -> Result<Map<'a>, String> {
     let mut map = Map::with_capacity(pairs.len());
 
     for (key, value) in pairs {
@@ -201,7 +201,7 @@ fn evaluate_let(
     value: &Expression,
     body: &Expression,
     scope: Scope<'_, '_>,
-) -> Result<Value, String> {
+) -> Result<Value<'static>, String> {
     let value = value.evaluate_in(scope)?;
 
     // Each variable can be twice as large as the previous one.
@@ -210,7 +210,8 @@ fn evaluate_let(
     }
 
     let variable = Variable { slot, value: &value, outer: scope.variable };
-    body.evaluate_in(Scope { variable: Some(&variable), ..scope }).map(Cow::into_owned)
+    body.evaluate_in(Scope { variable: Some(&variable), ..scope })
+        .map(|result| result.into_owned().into_owned())
 }
 
 fn evaluate_range(
@@ -223,19 +224,19 @@ fn evaluate_range(
     Ok(from..=to)
 }
 
-fn expect_bool(value: &Value) -> Result<bool, String> {
+fn expect_bool(value: &Value<'_>) -> Result<bool, String> {
     match value {
         Value::Bool(flag) => Ok(*flag),
         other => Err(format!("expected a boolean, but found {}", type_name(other))),
     }
 }
 
-fn is_nil(value: &Value) -> bool {
+fn is_nil(value: &Value<'_>) -> bool {
     matches!(value, Value::Empty)
 }
 
 /// Returns `None` for nil.
-fn member<'a>(parent: &'a Value, key: &Value) -> Result<Option<&'a Value>, String> {
+fn member<'p, 'a>(parent: &'p Value<'a>, key: &Value<'_>) -> Result<Option<&'p Value<'a>>, String> {
     match (parent, key) {
         (Value::Map(_), Value::Text(key)) => Ok(child(parent, key)),
         (Value::List(values), &Value::Int(index)) => {
@@ -247,7 +248,7 @@ fn member<'a>(parent: &'a Value, key: &Value) -> Result<Option<&'a Value>, Strin
     }
 }
 
-fn number(value: &Value) -> Option<f64> {
+fn number(value: &Value<'_>) -> Option<f64> {
     match value {
         Value::Int(number) => Some(*number as f64),
         Value::Double(number) => Some(*number),
@@ -255,7 +256,7 @@ fn number(value: &Value) -> Option<f64> {
     }
 }
 
-fn compare(left: &Value, right: &Value) -> Option<Ordering> {
+fn compare(left: &Value<'_>, right: &Value<'_>) -> Option<Ordering> {
     match (left, right) {
         (Value::Int(left), Value::Int(right)) => Some(left.cmp(right)),
         (Value::Text(left), Value::Text(right)) => Some(left.cmp(right)),
@@ -263,12 +264,12 @@ fn compare(left: &Value, right: &Value) -> Option<Ordering> {
     }
 }
 
-fn equals(left: &Value, right: &Value) -> bool {
+fn equals(left: &Value<'_>, right: &Value<'_>) -> bool {
     compare(left, right).map_or_else(|| left == right, Ordering::is_eq)
 }
 
 /// Returns `None` if the operator does not apply to the operands.
-fn binary(operator: BinaryOp, left: &Value, right: &Value) -> Option<Value> {
+fn binary(operator: BinaryOp, left: &Value<'_>, right: &Value<'_>) -> Option<Value<'static>> {
     let flag = match (operator, left, right) {
         (BinaryOp::Equal, ..) => equals(left, right),
         (BinaryOp::NotEqual, ..) => !equals(left, right),
@@ -292,7 +293,7 @@ fn binary(operator: BinaryOp, left: &Value, right: &Value) -> Option<Value> {
     Some(Value::Bool(flag))
 }
 
-fn arithmetic(operator: BinaryOp, left: &Value, right: &Value) -> Option<Value> {
+fn arithmetic(operator: BinaryOp, left: &Value<'_>, right: &Value<'_>) -> Option<Value<'static>> {
     Some(match (operator, left, right) {
         (BinaryOp::Add, Value::Text(left), Value::Text(right)) => Value::from(format!("{left}{right}")),
         (BinaryOp::Add, Value::Int(left), Value::Int(right)) => Value::Int(left.wrapping_add(*right)),
@@ -340,7 +341,7 @@ impl Templates {
     ///
     /// # Errors
     /// Returns an error if an expression fails or does not yield a string.
-    pub fn set_attributes(&self, entry: &mut Entry) -> Result<(), String> {
+    pub fn set_attributes(&self, entry: &mut Entry<'_>) -> Result<(), String> {
         for (key, parts) in &self.0 {
             let value = render(key, parts, entry)?;
             entry.set_attribute(key.clone(), value);
@@ -352,7 +353,7 @@ impl Templates {
     ///
     /// # Errors
     /// Returns an error if an expression fails or does not yield a string.
-    pub fn set_resource(&self, entry: &mut Entry) -> Result<(), String> {
+    pub fn set_resource(&self, entry: &mut Entry<'_>) -> Result<(), String> {
         for (key, parts) in &self.0 {
             let value = render(key, parts, entry)?;
             entry.set_resource(key.clone(), value);
@@ -361,7 +362,7 @@ impl Templates {
     }
 }
 
-fn render(key: &str, parts: &[Expression], entry: &Entry) -> Result<Value, String> {
+fn render(key: &str, parts: &[Expression], entry: &Entry<'_>) -> Result<Value<'static>, String> {
     let in_key = |error: String| format!("{key:?}: {error}");
     let mut text = String::new();
     for part in parts {

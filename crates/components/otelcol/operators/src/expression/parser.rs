@@ -487,7 +487,7 @@ impl<'a> Parser<'a> {
         Ok(Expression::Literal(key))
     }
 
-    fn string(&mut self) -> Result<Value, String> {
+    fn string(&mut self) -> Result<Value<'static>, String> {
         let (literal, _) = split_literal(self.rest).ok_or("the string has no closing quote")?;
         let text = unquote(literal).map_err(|error| error.to_string())?;
 
@@ -495,7 +495,7 @@ impl<'a> Parser<'a> {
         Ok(text.into())
     }
 
-    fn number(&mut self) -> Result<Value, String> {
+    fn number(&mut self) -> Result<Value<'static>, String> {
         let token = &self.rest[..self.number_length()];
         let value = parse_number(token).ok_or_else(|| format!("`{token}` is not a valid number"))?;
 

@@ -75,7 +75,7 @@ pub(crate) struct PredicateCall {
 }
 
 impl PredicateCall {
-    pub(super) fn evaluate(&self, scope: Scope<'_, '_>) -> Result<Value, String> {
+    pub(super) fn evaluate(&self, scope: Scope<'_, '_>) -> Result<Value<'static>, String> {
         let list = self.list.evaluate_in(scope)?;
         let Value::List(values) = &*list else {
             return Err(format!("expected a list, but found {}", type_name(&list)));
@@ -87,7 +87,7 @@ impl PredicateCall {
         let value_at = |index: Option<usize>| index.map_or(Value::Empty, |index| values[index].clone());
         let index_value = |index: Option<usize>| index.map_or(Value::Empty, |index| Value::Int(index as i64));
 
-        Ok(match self.function {
+        let result = match self.function {
             Function::All => Value::Bool(elements.first_mismatch(indices)?.is_none()),
             Function::Any => Value::Bool(elements.first_match(indices)?.is_some()),
             Function::None => Value::Bool(elements.first_match(indices)?.is_none()),
@@ -102,21 +102,26 @@ impl PredicateCall {
             Function::Sum => elements.sum()?,
             Function::GroupBy => elements.group()?,
             Function::SortBy => elements.sort(option.as_deref())?,
-            Function::Reduce => elements.reduce(option.map(Cow::into_owned))?,
-        })
+            Function::Reduce => elements.reduce(option.as_deref())?,
+        };
+        Ok(result.into_owned())
     }
 }
 
 /// The elements of a list, and the predicate to apply to them.
 struct Elements<'a, 'b> {
-    values: &'a [Value],
+    values: &'a [Value<'a>],
     predicate: &'a Expression,
     scope: Scope<'a, 'b>,
 }
 
 impl<'a> Elements<'a, '_> {
     /// Evaluates the predicate for one element.
-    fn apply<'c>(&'c self, index: usize, accumulator: Option<&'c Value>) -> Result<Cow<'c, Value>, String> {
+    fn apply<'c>(
+        &'c self,
+        index: usize,
+        accumulator: Option<&'c Value<'c>>,
+    ) -> Result<Cow<'c, Value<'c>>, String> {
         self.scope.budget.step()?;
 
         let element = Element { value: &self.values[index], index, accumulator };
@@ -145,7 +150,7 @@ impl<'a> Elements<'a, '_> {
     }
 
     /// Returns the elements for which the predicate is true.
-    fn matching(&self) -> Result<Vec<&'a Value>, String> {
+    fn matching(&self) -> Result<Vec<&'a Value<'a>>, String> {
         let mut matching = Vec::new();
         for (index, value) in self.values.iter().enumerate() {
             if expect_bool(&*self.apply(index, None)?)? {
@@ -156,7 +161,7 @@ impl<'a> Elements<'a, '_> {
     }
 
     /// Returns the result of the predicate for each element.
-    fn results(&self) -> Result<Vec<Value>, String> {
+    fn results(&self) -> Result<Vec<Value<'_>>, String> {
         let mut results = Vec::with_capacity(self.values.len());
         for index in 0..self.values.len() {
             let result = self.apply(index, None)?;
@@ -166,7 +171,7 @@ impl<'a> Elements<'a, '_> {
         Ok(results)
     }
 
-    fn sum(&self) -> Result<Value, String> {
+    fn sum(&self) -> Result<Value<'static>, String> {
         let mut sum = Value::Int(0);
         for index in 0..self.values.len() {
             let term = self.apply(index, None)?;
@@ -177,8 +182,8 @@ impl<'a> Elements<'a, '_> {
     }
 
     /// Groups the elements by the text of their result, because the keys of a map are strings.
-    fn group(&self) -> Result<Value, String> {
-        let mut groups: BTreeMap<String, Vec<Value>> = BTreeMap::new();
+    fn group(&self) -> Result<Value<'a>, String> {
+        let mut groups: BTreeMap<String, Vec<Value<'a>>> = BTreeMap::new();
         for (key, value) in self.results()?.iter().zip(self.values) {
             if matches!(key, Value::List(_) | Value::Map(_)) {
                 return Err(format!("groupBy() cannot use {} as a key", type_name(key)));
@@ -191,7 +196,7 @@ impl<'a> Elements<'a, '_> {
     }
 
     /// Sorts the elements by their results. Those with equal results keep their order.
-    fn sort(&self, order: Option<&Value>) -> Result<Value, String> {
+    fn sort(&self, order: Option<&Value<'_>>) -> Result<Value<'a>, String> {
         let is_descending = match order.map(Value::as_text) {
             None | Some(Some("asc")) => false,
             Some(Some("desc")) => true,
@@ -203,7 +208,7 @@ impl<'a> Elements<'a, '_> {
             return Err("the keys of sortBy() must be all numbers or all strings".to_owned());
         }
 
-        let mut sorted: Vec<(&Value, &Value)> = keys.iter().zip(self.values).collect();
+        let mut sorted: Vec<(&Value<'_>, &Value<'_>)> = keys.iter().zip(self.values).collect();
         sorted.sort_by(|(left, _), (right, _)| {
             let ordering = compare_keys(left, right);
             if is_descending { ordering.reverse() } else { ordering }
@@ -212,14 +217,15 @@ impl<'a> Elements<'a, '_> {
     }
 
     /// Folds the elements. Without an initial value, the first element takes its place.
-    fn reduce(&self, initial: Option<Value>) -> Result<Value, String> {
+    fn reduce(&self, initial: Option<&Value<'_>>) -> Result<Value<'static>, String> {
         let first_index = usize::from(initial.is_none());
         let mut accumulator = initial
-            .or_else(|| self.values.first().cloned())
+            .or(self.values.first())
+            .map(|value| value.clone().into_owned())
             .ok_or("reduce() of an empty list needs an initial value")?;
 
         for index in first_index..self.values.len() {
-            let next = self.apply(index, Some(&accumulator))?.into_owned();
+            let next = self.apply(index, Some(&accumulator))?.into_owned().into_owned();
 
             if depth(&next) > MAX_ACCUMULATOR_DEPTH {
                 return Err(format!("the result of reduce() has more than {MAX_ACCUMULATOR_DEPTH} levels"));
@@ -233,7 +239,7 @@ impl<'a> Elements<'a, '_> {
 
 /// Compares two strings or two numbers. Sorting needs a total order, which [`compare`] is not for floats and
 /// integers that convert to the same float.
-fn compare_keys(left: &Value, right: &Value) -> Ordering {
+fn compare_keys(left: &Value<'_>, right: &Value<'_>) -> Ordering {
     let (Some(left_number), Some(right_number)) = (number(left), number(right)) else {
         return left.as_text().cmp(&right.as_text());
     };
@@ -241,7 +247,7 @@ fn compare_keys(left: &Value, right: &Value) -> Ordering {
     left_number.total_cmp(&right_number).then_with(|| integer_part(left).cmp(&integer_part(right)))
 }
 
-fn integer_part(value: &Value) -> Option<i64> {
+fn integer_part(value: &Value<'_>) -> Option<i64> {
     match value {
         Value::Int(number) => Some(*number),
         Value::Double(number) => Some(*number as i64),
@@ -249,7 +255,7 @@ fn integer_part(value: &Value) -> Option<i64> {
     }
 }
 
-fn depth(value: &Value) -> usize {
+fn depth(value: &Value<'_>) -> usize {
     let deepest_child = match value {
         Value::List(values) => values.iter().map(depth).max(),
         Value::Map(pairs) => pairs.iter().map(|(_, value)| depth(value)).max(),

@@ -13,7 +13,7 @@ const BYTES_PER_STEP: usize = 64;
 /// The context of an expression.
 #[derive(Clone, Copy)]
 pub(super) struct Scope<'a, 'b> {
-    pub entry: &'a Entry,
+    pub entry: &'a Entry<'a>,
     /// The current element of the innermost predicate.
     pub element: Option<Element<'a>>,
     /// The variable of the innermost `let`.
@@ -23,7 +23,7 @@ pub(super) struct Scope<'a, 'b> {
 
 impl<'a> Scope<'a, '_> {
     /// Returns the value of a variable.
-    pub fn lookup(self, slot: Slot) -> Option<&'a Value> {
+    pub fn lookup(self, slot: Slot) -> Option<&'a Value<'a>> {
         let mut variables = std::iter::successors(self.variable, |variable| variable.outer);
         variables.find(|variable| variable.slot == slot).map(|variable| variable.value)
     }
@@ -36,7 +36,7 @@ pub(crate) struct Slot(pub usize);
 /// The value that a `let` has bound.
 pub(super) struct Variable<'a> {
     pub slot: Slot,
-    pub value: &'a Value,
+    pub value: &'a Value<'a>,
     /// The variable of the enclosing `let`.
     pub outer: Option<&'a Self>,
 }
@@ -44,10 +44,10 @@ pub(super) struct Variable<'a> {
 /// What `#`, `#index` and `#acc` refer to.
 #[derive(Clone, Copy)]
 pub(super) struct Element<'a> {
-    pub value: &'a Value,
+    pub value: &'a Value<'a>,
     pub index: usize,
     /// Set only in `reduce`.
-    pub accumulator: Option<&'a Value>,
+    pub accumulator: Option<&'a Value<'a>>,
 }
 
 /// The steps that an evaluation has taken.
@@ -61,7 +61,7 @@ impl Budget {
     }
 
     /// Accounts for a result that is kept.
-    pub fn store(&self, value: &Value) -> Result<(), String> {
+    pub fn store(&self, value: &Value<'_>) -> Result<(), String> {
         self.spend(crate::entry::value_size(value) / BYTES_PER_STEP)
     }
 

@@ -68,7 +68,7 @@ pub(crate) enum TimeQuery {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Accessor {
     OfTime(fn(&Time) -> i64),
-    OfDuration(fn(SignedDuration) -> Value),
+    OfDuration(fn(SignedDuration) -> Value<'static>),
 }
 
 /// The result of a [`TimeExpression`].
@@ -198,7 +198,7 @@ impl TimeExpression {
 }
 
 impl TimeQuery {
-    pub(super) fn evaluate(&self, scope: Scope<'_, '_>) -> Result<Value, String> {
+    pub(super) fn evaluate(&self, scope: Scope<'_, '_>) -> Result<Value<'static>, String> {
         Ok(match self {
             Self::Compare { left, right, is_true } => {
                 Value::Bool(is_true(left.evaluate(scope)?.compare(&right.evaluate(scope)?)?))

@@ -206,9 +206,8 @@ impl Rules {
 
     /// Returns an attribute of the pod's controller, or of that controller's owner.
     fn owner(&self, name: &str, pod: &Meta, owner: &Controller, related: &RelatedViews) -> String {
-        let owner_key = key(pod.namespace(), &owner.name);
         let parent = |kind: &str, select: fn(&Controller) -> String| {
-            related.map_meta(kind, &owner_key, |object| {
+            related.map_meta(kind, &key(pod.namespace(), &owner.name), |object| {
                 object.controller.as_deref().map(select).unwrap_or_default()
             })
         };

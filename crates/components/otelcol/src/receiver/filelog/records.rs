@@ -1,12 +1,11 @@
 //! Turns the lines of files into log records: headers, multiline records, file attributes and operators.
 
-use std::collections::HashMap;
 use std::fs;
 use std::io::Read as _;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::Duration;
 
+use hashbrown::HashMap;
 use model::Receipt;
 use model::logs::Lines;
 use operators::{Encoding, Entry, InputEnd, Operators, Pipeline, Records, Splitter, Templates, Trim, Value};
@@ -31,6 +30,8 @@ const MAX_HEADER_BYTES: u64 = 64 << 10;
 const MAX_WAIT: Duration = Duration::from_secs(3600);
 /// The length of the longest byte-order mark, after which the first line starts.
 const MAX_BOM_BYTES: u64 = 4;
+/// The space for the times and the attributes of a record. Too little only makes the buffer grow.
+const TYPICAL_RECORD_OVERHEAD_BYTES: usize = 256;
 
 /// The compiled arguments.
 pub(super) struct Format {
@@ -74,9 +75,9 @@ impl Format {
 
 /// The state of one path.
 struct Source {
-    path: Arc<str>,
+    path: Box<str>,
     /// The attributes from the file's metadata and header.
-    attributes: Vec<(String, Value)>,
+    attributes: Vec<(String, Value<'static>)>,
     /// The offset of the last read.
     offset: u64,
     is_in_header: bool,
@@ -115,6 +116,9 @@ impl Converter {
 
     /// Converts a batch, in which each stream is one read of a file.
     pub fn convert(&mut self, lines: &Lines<'_>, out: &mut Records) {
+        let line_bytes: usize = lines.entries.iter().map(|entry| entry.line.len()).sum();
+        out.reserve(line_bytes + lines.entries.len() * TYPICAL_RECORD_OVERHEAD_BYTES);
+
         for read in lines.entries.chunk_by(|a, b| a.stream == b.stream) {
             let Some(labels) = lines.streams.get(read[0].stream as usize) else { continue };
             let path = labels.get(PATH_LABEL).unwrap_or_default();
@@ -125,7 +129,7 @@ impl Converter {
             }
 
             let emitter = &mut self.emitter;
-            let source = self.sources.entry(path.to_owned()).or_insert_with(|| emitter.open(path, offset));
+            let source = self.sources.entry_ref(path).or_insert_with(|| emitter.open(path, offset));
             source.offset = offset;
 
             let receipt = lines.receipt.for_stream(read[0].stream);
@@ -208,7 +212,7 @@ impl Emitter {
         if !pattern.regex.is_match(line) {
             return false;
         }
-        for entry in Pipeline::new(operators).evaluate(Entry::new(line.to_owned().into(), 0)) {
+        for entry in Pipeline::new(operators).evaluate(Entry::new(line.into(), 0)) {
             let Value::Map(pairs) = entry.attributes else { continue };
             for (key, value) in pairs {
                 source.attributes.retain(|(other, _)| *other != key);
@@ -314,9 +318,9 @@ impl Emitter {
         self.arguments.trim.apply(record)
     }
 
-    fn entry(&mut self, body: &str, source: &Source, now: u64) -> Entry {
-        let mut entry = Entry::new(body.to_owned().into(), now);
-        entry.file = Some(source.path.clone());
+    fn entry<'a>(&mut self, body: &'a str, source: &'a Source, now: u64) -> Entry<'a> {
+        let mut entry = Entry::new(body.into(), now);
+        entry.file = Some((*source.path).into());
 
         let attributes = self.format.attributes.set_attributes(&mut entry);
         if let Err(error) = attributes.and(self.format.resource.set_resource(&mut entry))
@@ -325,7 +329,7 @@ impl Emitter {
             tracing::warn!(%error, "failed to evaluate attributes or resource; the value is omitted");
         }
         for (key, value) in &source.attributes {
-            entry.set_attribute(key.clone(), value.clone());
+            entry.set_attribute(key.as_str(), value.to_borrowed());
         }
         if self.arguments.include_file_record_number {
             entry.set_attribute("log.file.record_number", Value::Int(source.record_number));
@@ -335,7 +339,7 @@ impl Emitter {
 }
 
 /// Returns the attributes that the `include_file_*` arguments select.
-fn file_attributes(path: &str, arguments: &Arguments) -> Vec<(String, Value)> {
+fn file_attributes(path: &str, arguments: &Arguments) -> Vec<(String, Value<'static>)> {
     let text = |path: &Path| path.to_str().map(str::to_owned);
     let name = |path: &Path| text(Path::new(path.file_name()?));
     let resolved = || fs::canonicalize(path).ok();

@@ -197,9 +197,9 @@ impl TextInput {
 
     /// Adds a record, and forwards the records if they fill a batch.
     fn add(&self, text: &str, attributes: &[(&'static str, String)], records: &mut Records) {
-        let mut entry = Entry::new(Value::from(text.to_owned()), otlp::now());
+        let mut entry = Entry::new(Value::from(text), otlp::now());
         for (key, value) in attributes {
-            entry.set_attribute(*key, Value::from(value.clone()));
+            entry.set_attribute(*key, Value::from(value.as_str()));
         }
         if let Some(parsing) = &self.parsing
             && let Err(error) = parsing.parser.apply(&mut entry)
@@ -213,7 +213,7 @@ impl TextInput {
                 return;
             }
         }
-        records.push(entry);
+        records.push(&entry);
         if records.size() >= BATCH_BYTES {
             self.forward(std::mem::take(records));
         }
