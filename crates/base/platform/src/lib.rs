@@ -3,6 +3,7 @@
 //! Each public module has the same interface on every platform, so callers need no `cfg` attributes.
 
 pub mod atomic_file;
+pub mod file_events;
 pub mod fs;
 pub mod host;
 pub mod process;

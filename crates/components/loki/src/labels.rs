@@ -1,7 +1,6 @@
 //! Label sets in the text format of Loki's push API: `{app="web", env="prod"}`. Values are Go string
 //! literals.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use component::RelabelRules;
@@ -33,30 +32,41 @@ pub(crate) fn apply_relabel_rules(
 
 /// Formats the labels to send. Characters that Loki rejects in names become underscores, as in Loki's OTLP
 /// ingestion. If the sanitized name already exists, the existing label wins.
-pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)>) -> String {
-    let mut text = String::with_capacity(256);
-    let (mut valid, mut invalid) = (Vec::<Cow<'a, str>>::with_capacity(16), Vec::new());
+pub(crate) fn text<'a>(labels: impl Iterator<Item = (&'a str, &'a str)> + Clone) -> String {
+    let mut text = String::with_capacity(512);
     let mut append = |name: &str, value: &str| {
-        text.extend([if text.is_empty() { "{" } else { ", " }, name, "="]);
-        // Most values have nothing to escape.
-        if value.bytes().all(|byte| matches!(byte, b' '..=b'~') && byte != b'"' && byte != b'\\') {
-            text.extend(["\"", value, "\""]);
+        text.push_str(if text.is_empty() { "{" } else { ", " });
+        text.push_str(name);
+        // Most values have nothing to escape. Without early exits, the check is vectorized.
+        let is_literal = |byte: u8| (b' '..=b'~').contains(&byte) & (byte != b'"') & (byte != b'\\');
+        if value.bytes().fold(true, |all, byte| all & is_literal(byte)) {
+            text.push_str("=\"");
+            text.push_str(value);
+            text.push('"');
         } else {
+            text.push('=');
             text.push_str(&syntax::quoted(value));
         }
     };
-    for (name, value) in labels.filter(|(name, _)| !name.starts_with(INTERNAL_PREFIX) && !name.is_empty()) {
+
+    let labels = labels.filter(|(name, _)| !name.starts_with(INTERNAL_PREFIX) && !name.is_empty());
+    let mut invalid = Vec::new();
+    for (name, value) in labels.clone() {
         if is_name(name) {
             append(name, value);
-            valid.push(name.into());
         } else {
             invalid.push((model::labels::sanitized(name), value));
         }
     }
-    for (name, value) in invalid {
-        if valid.iter().all(|existing| *existing != name) {
-            append(&name, value);
-            valid.push(name.into());
+
+    if !invalid.is_empty() {
+        let valid = labels.map(|(name, _)| name).filter(|name| is_name(name));
+        let mut used: Vec<&str> = valid.collect();
+        for (name, value) in &invalid {
+            if !used.contains(&name.as_str()) {
+                append(name, value);
+                used.push(name);
+            }
         }
     }
     text.push_str(if text.is_empty() { "{}" } else { "}" });

@@ -33,10 +33,6 @@ pub(crate) fn move_readers<'a>(
     removed: impl Iterator<Item = &'a mut Box<Follower>>,
     index: &mut PositionIndex,
 ) {
-    if followers.iter().all(|follower| follower.awaited_position().is_none()) {
-        return;
-    }
-
     // A follower can both wait and read, as when two files swap their names.
     let mut all: Vec<&mut Box<Follower>> = followers.iter_mut().chain(removed).collect();
     let mut waiting: HashMap<Slot, Vec<usize>> = HashMap::new();

@@ -1,7 +1,6 @@
 //! The set of files that a component tails, and the polling round over them.
 
 use std::fs;
-use std::hash::BuildHasher as _;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -9,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use error_kind::{ClassifiedError, ErrorKind};
 use hashbrown::hash_table::Entry;
-use hashbrown::{DefaultHashBuilder, HashMap, HashSet, HashTable};
+use hashbrown::{HashMap, HashSet};
 use model::Labels;
 use model::flow::{Capacity, Consume, Downstream as _};
 use model::logs::Logs;
@@ -18,6 +17,7 @@ use crate::aliases::move_readers;
 use crate::bundle::Bundle;
 use crate::content::Buffer;
 use crate::follow::{Follower, TargetLabels, unix_nanos};
+use crate::followers::Followers;
 use crate::generations::has_compressed_name;
 use crate::lines::TextProblem;
 use crate::options::Options;
@@ -26,6 +26,7 @@ use crate::positions::Positions;
 use crate::reader::PollRound;
 use crate::skipped::ReadProblem;
 use crate::unseen::UnseenFiles;
+use crate::watch::Watches;
 
 /// The retry interval under backpressure.
 const BACKPRESSURE_RETRY: Duration = Duration::from_millis(50);
@@ -95,9 +96,7 @@ pub struct TailedFiles {
     options: Options,
     /// When the options were last set. The caller's patterns have not changed since.
     configured_at: SystemTime,
-    /// By path and labels.
-    followers: HashTable<Box<Follower>>,
-    hasher: DefaultHashBuilder,
+    pub(crate) followers: Followers,
     /// Whether followers were added since the last round.
     has_new_followers: bool,
     /// Removed targets that are still read until a deadline. A path is briefly missing during a rotation.
@@ -128,8 +127,7 @@ impl TailedFiles {
             index: PositionIndex::new(positions, options.started_at),
             configured_at: options.started_at,
             options,
-            followers: HashTable::new(),
-            hasher: DefaultHashBuilder::default(),
+            followers: Followers::new(Watches::shared()),
             has_new_followers: false,
             draining: HashMap::new(),
             buffer: Buffer::default(),
@@ -165,7 +163,9 @@ impl TailedFiles {
         if !is_same {
             // Removed targets finish with their old options.
             let draining = std::mem::take(&mut self.draining);
-            let targets: Vec<Target> = self.followers.drain().map(|follower| target(&follower)).collect();
+            self.followers.activate_all();
+            let targets: Vec<Target> =
+                self.followers.active.drain().map(|follower| target(&follower)).collect();
             self.follow(targets, now);
             self.draining.extend(draining);
         }
@@ -182,10 +182,12 @@ impl TailedFiles {
         self.max_followers = self.capacity();
         self.omitted = 0;
 
-        self.followers.iter_mut().for_each(|follower| follower.is_targeted = false);
+        self.followers.activate_all();
+        self.followers.active.iter_mut().for_each(|follower| follower.is_targeted = false);
         let mut last_labels = None;
         enumerate(&mut |path, labels| self.add_target(path, labels, &mut last_labels, now));
-        for follower in self.followers.extract_if(|follower| !follower.is_targeted) {
+        for mut follower in self.followers.active.extract_if(|follower| !follower.is_targeted) {
+            follower.stop_watching(now);
             self.draining.insert(
                 target(&follower),
                 DrainingTarget { follower, deadline: now + DRAIN_TIME, is_finished: false },
@@ -236,12 +238,8 @@ impl TailedFiles {
         now: Instant,
     ) {
         let is_full = self.followers.len() >= self.max_followers;
-        let Self { index, followers, draining, hasher, options, omitted, has_new_followers, .. } = self;
-        let entry = followers.entry(
-            hasher.hash_one((path, labels)),
-            |follower| &*follower.path == path && follower.target_labels.labels == *labels,
-            |follower| hasher.hash_one((&*follower.path, &follower.target_labels.labels)),
-        );
+        let Self { index, followers, draining, options, omitted, has_new_followers, .. } = self;
+        let entry = followers.entry(path, labels);
         if is_full && matches!(entry, Entry::Vacant(_)) {
             *omitted += 1;
             return;
@@ -267,20 +265,16 @@ impl TailedFiles {
     /// Gives new targets the positions that lead to the lines which were written before they were found. This
     /// precedes all polls, because a rotated file can be a target of its own.
     fn import_unseen(&mut self) {
-        let Self { index, followers, hasher, options, configured_at, .. } = self;
+        let Self { index, followers, options, configured_at, .. } = self;
         let mut unseen = UnseenFiles::new(index, options, *configured_at);
 
-        for follower in followers.iter().filter(|follower| follower.is_new) {
+        for follower in followers.active.iter().filter(|follower| follower.is_new) {
             let labels = &follower.target_labels.labels;
-            let is_target = |path: &str| {
-                let is_same =
-                    |other: &Follower| &*other.path == path && other.target_labels.labels == *labels;
-                followers.find(hasher.hash_one((path, labels)), |other| is_same(other)).is_some()
-            };
+            let is_target = |path: &str| followers.is_active(path, labels);
             unseen.import(&follower.path, &follower.target_labels.key, &is_target);
         }
 
-        for follower in followers.iter_mut().filter(|follower| follower.is_new) {
+        for follower in followers.active.iter_mut().filter(|follower| follower.is_new) {
             follower.is_new = false;
             follower.examine_link();
         }
@@ -299,6 +293,8 @@ impl TailedFiles {
         if std::mem::take(&mut self.has_new_followers) {
             self.import_unseen();
         }
+        self.followers.begin_round(now);
+        let watches = self.followers.watches.clone();
 
         let Self { index, options, followers, draining, buffer, bundle, .. } = self;
         let mut round = PollRound {
@@ -316,11 +312,10 @@ impl TailedFiles {
         let active_draining = draining.values_mut().filter(|draining| !draining.is_finished);
         let active_draining =
             active_draining.map(|draining| (&mut draining.follower, draining.deadline <= now));
-        for (follower, is_last) in
-            due(followers, now).map(|follower| (follower, false)).chain(active_draining)
+        for (follower, is_last) in followers.due(now).map(|follower| (follower, false)).chain(active_draining)
         {
             if follower.next_poll <= now {
-                follower.poll(index, options, now);
+                follower.poll_if_needed(&watches, index, options, now);
             } else if !follower.has_more && !is_last {
                 continue;
             }
@@ -357,9 +352,14 @@ impl TailedFiles {
     }
 
     fn end_round(&mut self, now: Instant, observer: &mut dyn Observer) {
-        let removed = self.draining.values_mut().map(|draining| &mut draining.follower);
-        move_readers(&mut self.followers, removed, &mut self.index);
+        let has_aliases = self.followers.has_aliases();
+        if has_aliases {
+            self.followers.activate_all();
+            let removed = self.draining.values_mut().map(|draining| &mut draining.follower);
+            move_readers(&mut self.followers.active, removed, &mut self.index);
+        }
         self.update_positions();
+        self.followers.end_round(has_aliases, now);
 
         let mut removed_paths = HashSet::new();
         // Keep followers with unacknowledged lines, which the next follower of the path would otherwise read
@@ -378,7 +378,7 @@ impl TailedFiles {
         });
         if !removed_paths.is_empty() {
             // A path may be followed with other labels.
-            for follower in &self.followers {
+            for follower in self.followers.iter() {
                 removed_paths.remove(&follower.path);
             }
             removed_paths.iter().for_each(|path| observer.on_removed(path));
@@ -399,7 +399,8 @@ impl TailedFiles {
     /// Updates the positions for acknowledged lines.
     fn update_positions(&mut self) {
         let draining = self.draining.values_mut().map(|draining| &mut draining.follower);
-        let readers = self.followers.iter_mut().chain(draining).flat_map(|follower| &mut follower.readers);
+        let followers = self.followers.active.iter_mut().chain(draining);
+        let readers = followers.flat_map(|follower| &mut follower.readers);
         for reader in readers.filter(|reader| reader.has_new_acks()) {
             reader.update_position(&mut self.index.positions);
         }
@@ -408,7 +409,7 @@ impl TailedFiles {
     /// Saves the positions of acknowledged lines. Returns whether those are all forwarded lines.
     pub fn save_acknowledged(&mut self) -> bool {
         // Checked first, because a line that is acknowledged during the save may be missing from it.
-        let draining = self.draining.values().map(|draining| &draining.follower);
+        let draining = self.draining.values().map(|draining| &*draining.follower);
         let is_complete = self.followers.iter().chain(draining).all(|follower| follower.is_acknowledged());
 
         self.update_positions();
@@ -419,7 +420,7 @@ impl TailedFiles {
     /// Deletes the files whose content is read and acknowledged. Returns the errors, each with its path.
     pub fn delete_acknowledged(&mut self) -> Vec<ClassifiedError> {
         let mut errors = Vec::new();
-        for follower in &self.followers {
+        for follower in self.followers.iter() {
             let Some(acknowledged) = follower.acknowledged_file() else { continue };
             let path = &*follower.path;
             // The file may have grown or been replaced since the last poll.
@@ -457,17 +458,6 @@ impl TailedFiles {
     pub fn take_split_lines(&mut self) -> u64 {
         std::mem::take(&mut self.split_lines)
     }
-}
-
-/// Returns the followers that are due, with preferred paths first if any is new. `app.log` recognizes
-/// `app.log.1` as its copy, which would otherwise look like a new file.
-fn due(followers: &mut HashTable<Box<Follower>>, now: Instant) -> impl Iterator<Item = &mut Box<Follower>> {
-    let mut due: Vec<_> =
-        followers.iter_mut().filter(|follower| follower.has_more || follower.next_poll <= now).collect();
-    if due.iter().any(|follower| follower.readers.is_empty()) {
-        due.sort_unstable_by(|a, b| a.rank().cmp(&b.rank()));
-    }
-    due.into_iter()
 }
 
 fn target(follower: &Follower) -> Target {

@@ -19,6 +19,7 @@ use crate::lines::TextProblem;
 use crate::mark::Mark;
 use crate::options::{Options, StartPosition};
 use crate::position_index::{PositionClaim, PositionIndex, PositionLookup};
+use crate::quiet::Detection;
 use crate::reader::{FileReader, PollRound, open_files};
 use crate::recovery::{OpenedFile, Recovery, recover};
 use crate::skipped::{ReadProblem, SkipReason, SkippedFile};
@@ -57,12 +58,13 @@ pub(crate) struct Follower {
     /// How many polls in a row a rotation has interrupted.
     interrupted_polls: u8,
     /// When the file was last seen to grow.
-    last_growth: Instant,
+    pub last_growth: Instant,
     /// When content was last read, in nanoseconds since the epoch, or 0 if none was.
     pub last_read: i64,
     /// Whether the path did not exist at the last poll.
     pub is_missing: bool,
     pub next_poll: Instant,
+    pub detection: Detection,
     /// Whether unread data remains because of the time limit or backpressure.
     pub has_more: bool,
     /// Whether the path was in the last target update.
@@ -88,11 +90,26 @@ impl Follower {
             last_read: 0,
             is_missing: false,
             next_poll: now,
+            detection: Detection::Polling(now),
             has_more: false,
             is_targeted: true,
             is_new: true,
             is_link: false,
         }
+    }
+
+    /// Returns whether this is the follower of a target.
+    pub fn follows(&self, path: &str, labels: &Labels) -> bool {
+        &*self.path == path && self.target_labels.labels == *labels
+    }
+
+    /// Returns whether the last poll found one ordinary file, of which every byte is forwarded.
+    pub fn is_caught_up(&self) -> bool {
+        self.readers.len() == 1
+            && self.readers[0].is_caught_up()
+            && self.problem.is_none()
+            && self.skipped.is_none()
+            && self.interrupted_polls == 0
     }
 
     /// Returns whether all forwarded lines are acknowledged.
@@ -139,6 +156,7 @@ impl Follower {
             index.rename(&mut reader.claim, &self.path, &self.target_labels.key, &reader.mark);
         }
         reader.rotated_at = None;
+        reader.stream = None;
         self.skipped = None;
         self.has_more = true;
         self.readers.push_back(reader);
@@ -185,6 +203,11 @@ impl Follower {
         self.interrupted_polls = 0;
         let skipped = self.skipped.as_ref().and_then(|skipped| skipped.problem().cloned());
         self.problem = result.err().or(skipped).map(Box::new);
+        self.schedule_poll(options, now);
+    }
+
+    /// Sets the time of the next poll.
+    pub fn schedule_poll(&mut self, options: &Options, now: Instant) {
         let idle_interval = now.saturating_duration_since(self.last_growth) / IDLE_DIVISOR;
         self.next_poll = now
             + idle_interval

@@ -10,7 +10,9 @@ use std::path::{Component, MAIN_SEPARATOR_STR, Path, PathBuf, PrefixComponent};
 use std::time::Duration;
 
 use error_kind::{ClassifiedError, ErrorKind};
+use parking_lot::Mutex;
 
+use crate::directory_cache::{DirectoryCache, visit_listing};
 use crate::listings::{EntryKind, Listings, NameCounts, NamePattern, read_directory};
 
 /// The maximum number of patterns that braces may expand to.
@@ -45,6 +47,8 @@ pub struct FileSearch {
     exclude: Option<Glob>,
     max_age: Duration,
     includes_directories: bool,
+    /// For the repeated calls of [`FileSearch::for_each`].
+    cache: Mutex<DirectoryCache>,
 }
 
 impl FileSearch {
@@ -75,7 +79,7 @@ impl FileSearch {
             alternatives.extend(Glob::parse(exclude, start)?.0);
         }
         let exclude = (!alternatives.is_empty()).then_some(Glob(alternatives));
-        Ok(Self { pattern: glob, exclude, max_age, includes_directories: false })
+        Ok(Self { pattern: glob, exclude, max_age, includes_directories: false, cache: Mutex::default() })
     }
 
     /// Also matches directories and special files.
@@ -107,7 +111,7 @@ impl FileSearch {
     /// Visits each matching file, possibly more than once. Returns the read errors, each with its path and
     /// cause.
     pub fn for_each(&self, visit: &mut dyn FnMut(&Path)) -> Vec<ClassifiedError> {
-        self.for_each_in_pass(&mut Listings::default(), visit)
+        Listings::with_cache(&mut self.cache.lock(), |listings| self.for_each_in_pass(listings, visit))
     }
 
     /// Like [`FileSearch::for_each`], for one of many searches that share `listings`.
@@ -421,6 +425,10 @@ impl Walk<'_> {
 
     /// Visits the names in a directory, each with its kind.
     fn entries(&mut self, dir: &Path, visit: &mut dyn FnMut(&mut Self, &str, EntryKind)) -> NameCounts {
+        if let Some(listing) = self.listings.cached(dir) {
+            return visit_listing(&listing, &mut |name, kind| visit(self, name, kind));
+        }
+
         let result = read_directory(dir, &mut |name, kind| visit(self, name, kind));
         let counts = result.inspect_err(|error| self.record_error(dir, error)).unwrap_or_default();
 

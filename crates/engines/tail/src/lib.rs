@@ -10,8 +10,10 @@ mod bookmark;
 mod bundle;
 mod code_page;
 mod content;
+mod directory_cache;
 mod files;
 mod follow;
+mod followers;
 mod generations;
 mod glob;
 mod identity;
@@ -22,20 +24,27 @@ mod mark;
 mod options;
 mod position_index;
 mod positions;
+mod quiet;
+#[cfg(test)]
+#[cfg(target_os = "linux")]
+mod quiet_tests;
 #[cfg(test)]
 mod races;
 mod reader;
 mod recovery;
 mod rewind;
+mod rounds;
 mod skipped;
 mod slots;
 mod split_characters;
 mod start;
 mod unseen;
+mod watch;
 
 pub use bookmark::{BOOKMARK_LABEL, Bookmark};
 pub use code_page::CodePage;
 pub use content::Format;
+pub use directory_cache::DirectoryCache;
 pub use encoding_rs::Encoding;
 pub use files::{FileState, Observer, TailedFiles, Target};
 pub use generations::possible_origins;
@@ -45,6 +54,7 @@ pub use lines::TextProblem;
 pub use listings::Listings;
 pub use options::{DEFAULT_MAX_LINE_BYTES, LegacyPositions, Options, StartPosition, max_open_files};
 pub use positions::{PositionEntry, Positions};
+pub use rounds::{Rounds, RoundsGuard};
 pub use skipped::ReadProblem;
 pub use slots::Slot;
 

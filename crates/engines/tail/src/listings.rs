@@ -7,9 +7,13 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::SystemTime;
 
 use go_compat::glob::{Dialect, Wildcard};
 use hashbrown::HashMap;
+
+use crate::directory_cache::DirectoryCache;
 
 /// Smaller directories are listed for each pattern. Most of them belong to a single pattern.
 const MIN_ENTRIES: usize = 16;
@@ -56,13 +60,19 @@ pub(crate) struct NameCounts {
     pub visited: usize,
     /// The names that were skipped because they are not valid UTF-8.
     pub non_utf8: usize,
+    /// The entries that could not be read.
+    pub failed: usize,
 }
 
 /// Visits the names in a directory, each with its kind.
 pub(crate) fn read_directory(dir: &Path, visit: &mut dyn FnMut(&str, EntryKind)) -> io::Result<NameCounts> {
     let mut counts = NameCounts::default();
 
-    for entry in fs::read_dir(dir)?.flatten() {
+    for entry in fs::read_dir(dir)? {
+        let Ok(entry) = entry else {
+            counts.failed += 1;
+            continue;
+        };
         match entry.file_name().to_str() {
             Some(name) => {
                 let is_file = entry.file_type().is_ok_and(|kind| kind.is_file());
@@ -124,9 +134,26 @@ pub struct Listings {
     directories: HashMap<PathBuf, DirectoryState>,
     /// The number of paths and names that are kept.
     entries: usize,
+    /// The small directories of the previous pass, if there will be a next one.
+    cache: Option<DirectoryCache>,
 }
 
 impl Listings {
+    /// Runs one of a series of passes, which share `cache`.
+    pub fn with_cache<T>(cache: &mut DirectoryCache, pass: impl FnOnce(&mut Self) -> T) -> T {
+        let mut listings = Self { cache: Some(std::mem::take(cache)), ..Self::default() };
+        let result = pass(&mut listings);
+
+        *cache = listings.cache.unwrap_or_default();
+        cache.end_pass();
+        result
+    }
+
+    /// See [`DirectoryCache::get`].
+    pub(crate) fn cached(&mut self, dir: &Path) -> Option<Arc<str>> {
+        self.cache.as_mut()?.get(dir, SystemTime::now())
+    }
+
     /// Returns the listing of a directory that an earlier pattern has visited. After `None`, the caller reads
     /// the directory itself, which also reports any error.
     pub(crate) fn get(&mut self, dir: &Path) -> Option<Rc<Listing>> {

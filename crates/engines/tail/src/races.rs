@@ -95,7 +95,7 @@ impl Writer {
     }
 }
 
-struct NoopObserver;
+pub(crate) struct NoopObserver;
 
 impl Observer for NoopObserver {
     fn on_read(&mut self, _: &Arc<str>, _: u64, _: u64, _: u64) {}

@@ -78,6 +78,12 @@ fn read_sizes(max: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(Some(first), move |size| (*size < max).then(|| max.min(size * READ_GROWTH)))
 }
 
+fn with_label(labels: &Labels, name: &str, value: &str) -> Labels {
+    let mut labels = labels.to_builder();
+    labels.set(name, value);
+    labels.build()
+}
+
 /// Files that are held open, by all components.
 static OPEN_FILES: AtomicUsize = AtomicUsize::new(0);
 
@@ -109,6 +115,8 @@ pub(crate) struct FileReader {
     configured_encoding: &'static Encoding,
     code_page: Option<CodePage>,
     split_characters: SplitCharacters,
+    /// The labels of the lines. Later components recognize a clone without comparing its content.
+    pub stream: Option<Labels>,
     pub at_end: bool,
     /// When the path stopped referring to this file.
     pub rotated_at: Option<Instant>,
@@ -138,6 +146,7 @@ impl FileReader {
             configured_encoding,
             code_page,
             split_characters: SplitCharacters::default(),
+            stream: None,
             at_end: false,
             rotated_at: None,
             last_stat: (0, 0),
@@ -302,12 +311,12 @@ impl FileReader {
             self.text_problem = Some(TextProblem::InvalidBytes);
         }
         let entries = text.entries(time, round.options.keeps_carriage_returns);
-        let mut stream = labels.to_builder();
-        stream.set(round.options.path_label, &self.claim.path);
-        if let Some(name) = round.options.offset_label {
-            stream.set(name, &self.offset.to_string());
-        }
-        let stream = stream.build();
+        let (path_label, path) = (round.options.path_label, &self.claim.path);
+        let stream = self.stream.get_or_insert_with(|| with_label(labels, path_label, path));
+        let stream = match round.options.offset_label {
+            Some(name) => with_label(stream, name, &self.offset.to_string()),
+            None => stream.clone(),
+        };
         let ledger = self.ledger.get_or_insert_with(|| Ledger::new(self.mark.acknowledged));
         round.lines += entries.len() as u64;
         self.offset = end;
@@ -387,6 +396,14 @@ impl FileReader {
     /// Returns whether the acknowledged offset is ahead of the stored position.
     pub fn has_new_acks(&self) -> bool {
         self.ledger.as_ref().is_some_and(|ledger| ledger.acknowledged() != self.mark.acknowledged)
+    }
+
+    /// Returns whether the file is still at its path, and was forwarded up to its size at the last poll.
+    pub fn is_caught_up(&self) -> bool {
+        let (size, modified) = self.last_stat;
+
+        // Without a modification time, no poll has examined the file yet.
+        self.rotated_at.is_none() && modified != 0 && self.offset == size
     }
 
     /// Returns whether the file has no links left. A compressed file always counts as deleted.

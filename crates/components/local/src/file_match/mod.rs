@@ -16,7 +16,7 @@ use component::{ClassifiedError, Target};
 use parking_lot::Mutex;
 use prometheus::Registry;
 use syntax::Block;
-use tail::{BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL, Listings};
+use tail::{BOOKMARK_LABEL, Bookmark, DirectoryCache, FileSearch, IGNORED_BYTES_LABEL, Listings};
 
 use file_end::{FileEnd, NewContent};
 use ignored::{IgnoredFiles, Recording};
@@ -50,11 +50,13 @@ pub struct SearchState {
     /// `None` until it is loaded. A search locks it only briefly, because one that hangs in a network file
     /// system must not block the search with the next arguments.
     ignored: Mutex<Option<IgnoredFiles>>,
+    /// A search takes it out, for the same reason.
+    directories: Mutex<DirectoryCache>,
 }
 
 impl SearchState {
     fn new(data_path: &Path) -> Self {
-        Self { data_path: data_path.to_owned(), ignored: Mutex::default() }
+        Self { data_path: data_path.to_owned(), ..Self::default() }
     }
 
     /// Loads the ignored files unless an earlier search has done so, and removes the expired ones.
@@ -154,6 +156,19 @@ impl Discovery for FileMatch {
 }
 
 fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResult {
+    let mut directories = std::mem::take(&mut *state.directories.lock());
+    let result = Listings::with_cache(&mut directories, |listings| search(arguments, state, listings, now));
+
+    *state.directories.lock() = directories;
+    result
+}
+
+fn search(
+    arguments: &Arguments,
+    state: &SearchState,
+    listings: &mut Listings,
+    now: Instant,
+) -> RefreshResult {
     let loaded = state.begin_search(arguments.ignore_older_than, now);
     let mut record_ignored = |path: &Path, size| {
         if let Some(path) = path.to_str() {
@@ -161,7 +176,6 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
         }
     };
 
-    let mut listings = Listings::default();
     let (mut targets, mut failures, mut unmatched_patterns) = (Vec::new(), Vec::new(), Vec::new());
     for Target(labels) in &arguments.path_targets {
         let label = |name| labels.get(name).unwrap_or_default();
@@ -177,7 +191,7 @@ fn find(arguments: &Arguments, state: &SearchState, now: Instant) -> RefreshResu
             }
         };
 
-        let result = search.find_with_ignored(&mut listings, &mut record_ignored);
+        let result = search.find_with_ignored(listings, &mut record_ignored);
         if result.files.is_empty() && result.errors.is_empty() {
             unmatched_patterns.push(label("__path__"));
         }

@@ -1,20 +1,21 @@
 //! Blocks: fragments of push requests. Each is encoded and compressed once, and the same bytes are used in
-//! memory, on disk and on the wire for all endpoints. A request is a concatenation of blocks.
+//! memory, on disk and on the wire for all endpoints. A request is a concatenation of blocks. Only small
+//! blocks are compressed later; see [`Fragment`].
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use delivery::Payload;
 use model::Receipt;
 use model::SharedReceipts;
 use model::flow::{Owned, Signal};
 
 use super::codec::BlockCodec;
+use super::fragment::Fragment;
 
 /// The memory charged per block for queue entries and allocation headers.
 const OVERHEAD: usize = 256;
 
-/// Lines of one tenant: complete `streams` fields of Loki's push message, as a Snappy fragment.
+/// Lines of one tenant.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct BlockContent {
     /// The shard. Blocks of one shard must stay in order.
@@ -32,8 +33,8 @@ pub(crate) struct BlockContent {
     pub received_at: i64,
     /// The uncompressed size.
     pub uncompressed_len: u32,
-    /// The compressed bytes, without Snappy's length prefix.
-    pub compressed: Bytes,
+    /// The encoded lines.
+    pub fragment: Fragment,
 }
 
 /// A finished block. Each endpoint gets a clone with its own share of the receipts.
@@ -122,7 +123,7 @@ impl Payload for Block {
     }
 
     fn bytes(&self) -> usize {
-        OVERHEAD + self.content.compressed.len()
+        OVERHEAD + self.content.fragment.size()
     }
 
     fn counts(&self) -> usize {

@@ -1,13 +1,14 @@
 //! Copies some lines of a block, so that a line that the receiver rejects does not cost its neighbors.
 
+use std::borrow::Cow;
+
 use delivery::StreamId;
-use prost::encoding::encode_varint;
 use proto::wire::{Malformed, Reader};
 use proto::write;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::block::BlockContent;
-use super::open_blocks::compress_fragment;
+use super::fragment::Fragment;
 
 /// Fields of Loki's `PushRequest` and `StreamAdapter` (`pkg/push/push.proto`).
 const STREAMS: u32 = 1;
@@ -38,7 +39,7 @@ pub(super) fn select(block: &BlockContent, is_selected: &dyn Fn(usize) -> bool) 
         entries: rows.len() as u32,
         streams: block.streams.min(streams),
         uncompressed_len: uncompressed.len() as u32,
-        compressed: compress_fragment(&uncompressed),
+        fragment: Fragment::compress(&uncompressed),
         ..*block
     }
 }
@@ -60,13 +61,8 @@ pub(super) fn visit_streams(block: &BlockContent, visit: &mut dyn FnMut(&str, us
     }
 }
 
-fn decompress(block: &BlockContent) -> Vec<u8> {
-    let mut body = Vec::with_capacity(10 + block.compressed.len());
-    encode_varint(u64::from(block.uncompressed_len), &mut body);
-    body.extend_from_slice(&block.compressed);
-
-    // This component encoded the block and a checksum protects it on disk, so it decodes.
-    snap::raw::Decoder::new().decompress_vec(&body).unwrap_or_default()
+fn decompress(block: &BlockContent) -> Cow<'_, [u8]> {
+    block.fragment.to_plain(block.uncompressed_len as usize)
 }
 
 /// Decodes the lines of a block. Labels come first in each of its streams.
@@ -106,7 +102,7 @@ mod tests {
             newest: 5,
             received_at: 6,
             uncompressed_len: uncompressed.len() as u32,
-            compressed: compress_fragment(&uncompressed),
+            fragment: Fragment::compress(&uncompressed),
         }
     }
 

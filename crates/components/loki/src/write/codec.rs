@@ -8,6 +8,7 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, RecordHeader, Records};
 
 use super::block::{Block, BlockContent};
+use super::fragment::Fragment;
 
 /// The record kind. Kinds 1 to 4 are used for metrics.
 const KIND: u8 = 5;
@@ -22,7 +23,7 @@ impl Codec for BlockCodec {
     type Payload = Block;
 
     fn write(&mut self, record: u64, block: &Block, out: &mut Records) {
-        let BlockContent { shard, tenant, entries, streams, newest, uncompressed_len, compressed, .. } =
+        let BlockContent { shard, tenant, entries, streams, newest, uncompressed_len, fragment, .. } =
             &*block.content;
         out.put(|bytes| {
             bytes.put_u8(KIND);
@@ -34,7 +35,7 @@ impl Codec for BlockCodec {
             bytes.put_u32_le(*uncompressed_len);
             bytes.put_u32_le(tenant.len() as u32);
             bytes.put_slice(tenant.as_bytes());
-            bytes.put_slice(compressed);
+            fragment.write_compressed(bytes);
         });
     }
 
@@ -45,7 +46,7 @@ impl Codec for BlockCodec {
 
     fn decode(&self, content: &[u8]) -> Result<Block, MalformedRecord> {
         let (_, block, compressed) = split_record(content)?;
-        Ok(BlockContent { compressed: Bytes::copy_from_slice(compressed), ..block }.into())
+        Ok(BlockContent { fragment: Fragment::Snappy(Bytes::copy_from_slice(compressed)), ..block }.into())
     }
 }
 
@@ -68,7 +69,7 @@ fn split_record(mut content: &[u8]) -> Result<(u64, BlockContent, &[u8]), Malfor
             newest,
             received_at: newest,
             uncompressed_len,
-            compressed: Bytes::new(),
+            fragment: Fragment::Snappy(Bytes::new()),
         },
         compressed,
     ))
@@ -90,7 +91,7 @@ mod tests {
             newest: -5,
             received_at: -5,
             uncompressed_len: 100,
-            compressed: Bytes::from_static(b"packed"),
+            fragment: Fragment::Snappy(Bytes::from_static(b"packed")),
         };
         let mut log = delivery::Log::<Block>::open(dir.path(), 1 << 20).unwrap();
         let blocks = [1, 2].map(|shard| Block::from(content(shard)));
@@ -103,6 +104,27 @@ mod tests {
         );
         drop(log);
         assert_eq!(delivery::rows_on_disk::<Block>(dir.path()).unwrap(), 6);
+    }
+
+    #[test]
+    fn plain_block_is_compressed_on_disk() {
+        let dir = tempfile::tempdir().unwrap();
+        let plain = Bytes::from_static(&[b'x'; 100]);
+        let block = Block::from(BlockContent {
+            shard: 1,
+            tenant: "".into(),
+            entries: 1,
+            streams: 1,
+            newest: 0,
+            received_at: 0,
+            uncompressed_len: 100,
+            fragment: Fragment::Plain(plain.clone()),
+        });
+
+        let mut log = delivery::Log::<Block>::open(dir.path(), 1 << 20).unwrap();
+        log.append(&[(&block, false)], &mut delivery::Losses::default()).unwrap();
+        let restored = log.read(usize::MAX, &mut delivery::Losses::default());
+        assert_eq!(restored[0].1.content.fragment, Fragment::compress(&plain));
     }
 
     proptest! {

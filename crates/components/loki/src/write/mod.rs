@@ -5,6 +5,7 @@ mod arguments;
 mod block;
 mod block_slice;
 mod codec;
+mod fragment;
 mod metrics;
 mod open_blocks;
 mod protocol;
@@ -267,7 +268,7 @@ struct QueueInput(Arc<delivery::Endpoint<Block>>, Metrics);
 impl Consume<Blocks> for QueueInput {
     fn consume(&self, block: SealedBlock) {
         let (tenant, entries, bytes) =
-            (block.content.tenant.clone(), block.content.entries as usize, block.content.compressed.len());
+            (block.content.tenant.clone(), block.content.entries as usize, block.content.fragment.size());
         if !self.0.enqueue(block.into()) {
             self.1.tenant(&tenant).record_dropped("queue_is_full", entries, bytes);
         }

@@ -2,7 +2,6 @@
 //! endpoint loses nothing.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,6 +20,7 @@ use sink::Outputs;
 use sink::TenantRouting;
 
 use super::block::{BlockContent, Blocks, SealedBlock};
+use super::fragment::{Fragment, MAX_BUFFER, MIN_COMPRESSED_BYTES};
 
 /// The number of shards, which allows as many concurrent requests. A stream's labels determine its shard, and
 /// the lines of a shard stay in order.
@@ -29,12 +29,10 @@ pub(super) const SHARDS: usize = 8;
 const MAX_BLOCK_BYTES: usize = 64 << 10;
 /// A block ends after the line that fills it. Blocks of the size of a request would all have to be cut.
 const MIN_BLOCKS_PER_REQUEST: usize = 4;
-/// How long a block stays open. Until it is sealed, a crash loses its lines.
-pub(super) const MAX_OPEN_TIME: Duration = Duration::from_millis(250);
+/// The interval at which blocks are sealed. Until then, a crash loses their lines.
+pub(super) const MAX_OPEN_TIME: Duration = Duration::from_millis(500);
 /// Blocks with an explicit tenant stay open longer: a request holds one tenant, and there may be many.
-const TENANT_MAX_OPEN_TIME: Duration = Duration::from_secs(1);
-/// Larger buffers are freed, so that one long line does not hold memory indefinitely.
-const MAX_BUFFER: usize = 1 << 20;
+const TENANT_MIN_OPEN_TIME: Duration = Duration::from_millis(750);
 /// The size of a stream's length field: a padded varint that is filled in later.
 const LENGTH_BYTES: usize = 5;
 
@@ -70,11 +68,6 @@ struct Shard {
     open: HashMap<String, OpenBlock>,
     /// The buffer of the last sealed block, for reuse.
     spare: Vec<u8>,
-}
-
-thread_local! {
-    /// The encoder and its buffer. One per shard would be evicted from the CPU caches between uses.
-    static COMPRESSOR: RefCell<(snap::raw::Encoder, Vec<u8>)> = RefCell::new((snap::raw::Encoder::new(), Vec::new()));
 }
 
 /// An open block: `streams` fields of Loki's `PushRequest` (`pkg/push/push.proto`), of which the last has no
@@ -154,8 +147,7 @@ impl OpenBlocks {
     /// Seals and forwards the blocks that have been open for long enough.
     pub fn flush_due(&self) {
         self.flush_where(|tenant, open| {
-            let wait = if tenant.is_empty() { MAX_OPEN_TIME } else { TENANT_MAX_OPEN_TIME };
-            open.opened_at.elapsed() >= wait
+            tenant.is_empty() || open.opened_at.elapsed() >= TENANT_MIN_OPEN_TIME
         });
     }
 
@@ -237,6 +229,13 @@ impl Shard {
 
     fn seal_block(&mut self, shard_index: usize, tenant: String, mut open: OpenBlock) -> SealedBlock {
         open.close_stream();
+        // An awaited block is written to disk at once, which would compress it a second time.
+        let fragment =
+            if open.bytes.len() >= MIN_COMPRESSED_BYTES || open.receipts.iter().any(Receipt::is_awaited) {
+                Fragment::compress(&open.bytes)
+            } else {
+                Fragment::Plain(Bytes::copy_from_slice(&open.bytes))
+            };
         let content = BlockContent {
             shard: shard_index as u64,
             tenant: tenant.into(),
@@ -245,7 +244,7 @@ impl Shard {
             newest: open.newest / 1_000_000,
             received_at: stages::now() / 1_000_000 - open.opened_at.elapsed().as_millis() as i64,
             uncompressed_len: open.bytes.len() as u32,
-            compressed: compress_fragment(&open.bytes),
+            fragment,
         };
         open.bytes.clear();
         if open.bytes.capacity() <= MAX_BUFFER {
@@ -253,24 +252,6 @@ impl Shard {
         }
         SealedBlock { content: Arc::new(content), receipts: open.receipts, is_replayable: open.is_replayable }
     }
-}
-
-/// Compresses with Snappy, and strips the length prefix.
-pub(super) fn compress_fragment(uncompressed: &[u8]) -> Bytes {
-    COMPRESSOR.with_borrow_mut(|(encoder, compressed)| {
-        let max_len = snap::raw::max_compress_len(uncompressed.len());
-        if compressed.len() < max_len {
-            *compressed = vec![0; max_len.next_power_of_two()];
-        }
-        // Compression fails only above 4 GiB; such a block is sent without its lines.
-        let len = encoder.compress(uncompressed, compressed).unwrap_or_default();
-        let head = encoded_len_varint(uncompressed.len() as u64).min(len);
-        let fragment = Bytes::copy_from_slice(&compressed[head..len]);
-        if compressed.len() > MAX_BUFFER {
-            *compressed = Vec::new();
-        }
-        fragment
-    })
 }
 
 impl OpenBlock {

@@ -10,13 +10,12 @@ use bytes::Bytes;
 use component::{ClassifiedError, ErrorKind};
 use delivery::{BuiltRequest, Outcome, Protocol, RejectedRows, Response, StreamId};
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use prost::encoding::encode_varint;
 use sink::{HttpResponse, Poster};
 use tokio::time::{Instant, timeout};
 
 use super::block::Block;
 use super::metrics::{Metrics, TenantMetrics};
-use super::{block_slice, rejection};
+use super::{block_slice, fragment, rejection};
 
 /// The header that names the tenant.
 pub(super) const ORG_ID: HeaderName = HeaderName::from_static("x-scope-orgid");
@@ -94,11 +93,8 @@ impl Protocol for Loki {
                 break;
             }
         }
-        let compressed = blocks.iter().map(|block| block.content.compressed.len()).sum::<usize>();
-        let mut body = Vec::with_capacity(10 + compressed);
-        encode_varint(request.uncompressed_len as u64, &mut body);
-        blocks.iter().for_each(|block| body.extend_from_slice(&block.content.compressed));
-        request.body = body.into();
+        let fragments: Vec<_> = blocks.iter().map(|block| &block.content.fragment).collect();
+        request.body = fragment::join(&fragments, request.uncompressed_len).into();
         request.tenant = blocks.first().map(|block| block.content.tenant.clone()).unwrap_or_default();
         let (rows, bytes) = (request.entries, request.uncompressed_len);
         BuiltRequest { request, rows, kept_rows: rows, is_empty: rows == 0, bytes }

@@ -12,7 +12,7 @@ use syntax::{Block, ByteSize};
 
 use super::formats::{parse_time, substring};
 use super::row::Row;
-use super::stage::{BuildContext, Stage};
+use super::stage::{BuildContext, Stage, TICK_INTERVAL, forward_owned};
 use super::warning::Warning;
 
 /// The size at which a reassembled line is forwarded. Runtimes split lines at 16 KiB, so a line that never
@@ -20,6 +20,8 @@ use super::warning::Warning;
 const MAX_LINE: usize = 1 << 20;
 /// How long a partial line waits for its remainder.
 const MAX_WAIT: Duration = Duration::from_secs(10);
+/// The interval of the timer while no line waits. One that arrives meanwhile is not due before it ends.
+const IDLE_TICK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Parses the CRI log format used by Kubernetes (timestamp, stream, flag and content), reassembles partial
 /// lines and sets the `stream` label. A partial line is forwarded after 10 seconds, or when it reaches 1 MiB.
@@ -101,7 +103,7 @@ pub(super) struct CriStage {
 }
 
 impl Stage for CriStage {
-    fn run<'a>(&'a self, mut row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
         let Some(line) = CriLine::parse(&row.line) else { return next(row) };
         let CriLine { stream, is_partial, .. } = line;
         let flag = line.flag();
@@ -130,13 +132,13 @@ impl Stage for CriStage {
         }
     }
 
-    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(&mut Row<'a>)) {
         let released = self.joiner.lock().release(scope, &self.rules);
         self.forward(released, next);
     }
 
-    fn needs_timer(&self) -> bool {
-        true
+    fn tick_interval(&self) -> Option<Duration> {
+        Some(if self.has_buffered() { TICK_INTERVAL } else { IDLE_TICK_INTERVAL })
     }
 
     fn has_buffered(&self) -> bool {
@@ -145,7 +147,13 @@ impl Stage for CriStage {
 }
 
 impl CriStage {
-    fn join<'a>(&self, row: Row<'a>, stream: Stream, is_partial: bool, next: &mut dyn FnMut(Row<'a>)) {
+    fn join<'a>(
+        &self,
+        row: &mut Row<'a>,
+        stream: Stream,
+        is_partial: bool,
+        next: &mut dyn FnMut(&mut Row<'a>),
+    ) {
         let key = (row.labels.stream_key(), stream);
         let mut joiner = self.joiner.lock();
         let held_len = joiner.held_len(&key);
@@ -156,7 +164,7 @@ impl CriStage {
             return next(row);
         }
 
-        let (head, text, receipts) = row.into_parts();
+        let (head, text, receipts) = row.take().into_parts();
         let text = self.truncate(text.into_owned(), held_len.unwrap_or(0));
         let part = LinePart { head_bytes: head.memory_size(), head, text, is_partial, receipts };
         let released = joiner.push(key, part, &self.rules);
@@ -177,7 +185,7 @@ impl CriStage {
         part
     }
 
-    fn forward<'a>(&self, lines: Vec<JoinedLine<Row<'static>>>, next: &mut dyn FnMut(Row<'a>)) {
+    fn forward<'a>(&self, lines: Vec<JoinedLine<Row<'static>>>, next: &mut dyn FnMut(&mut Row<'a>)) {
         for line in lines {
             match line.end {
                 LineEnd::Complete | LineEnd::Flushed => {}
@@ -186,7 +194,7 @@ impl CriStage {
                 LineEnd::OutOfMemory => self.out_of_memory.add(1),
                 LineEnd::TimedOut => self.timed_out.add(1),
             }
-            next(line.head.with_parts(line.text, line.receipts));
+            forward_owned(line.head.with_parts(line.text, line.receipts), next);
         }
     }
 }

@@ -82,16 +82,16 @@ struct MatchStage {
 }
 
 impl Stage for MatchStage {
-    fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
-        if self.selector.selects(&row) { self.stages.run(row, next) } else { next(row) }
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
+        if self.selector.selects(row) { self.stages.run(row, next) } else { next(row) }
     }
 
-    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(&mut Row<'a>)) {
         self.stages.release(scope, next);
     }
 
-    fn needs_timer(&self) -> bool {
-        self.stages.needs_timer()
+    fn tick_interval(&self) -> Option<Duration> {
+        self.stages.tick_interval()
     }
 
     fn has_buffered(&self) -> bool {

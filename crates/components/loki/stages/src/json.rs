@@ -16,7 +16,7 @@ use syntax::Block;
 use super::go_format::encode;
 use super::jmespath::Expression;
 use super::regex::compile;
-use super::row::{Row, Text, Value};
+use super::row::{Row, Text, Value, is_same_name};
 use super::stage::{BuildContext, Edit, Stage};
 use super::warning::Warning;
 
@@ -193,18 +193,15 @@ impl<'d> Visitor<'d> for FieldsVisitor<'_, '_, 'd> {
     fn visit_map<M: MapAccess<'d>>(self, mut map: M) -> Result<(), M::Error> {
         while let Some(JsonString(name)) = map.next_key()? {
             let is_matched = self.stage.regex.as_ref().is_some_and(|regex| regex.is_match(&name));
-            let is_configured = self.stage.fields.iter().any(|(_, field)| *field == name);
-            if !is_configured && !is_matched {
+            let fields = self.stage.fields.iter().enumerate();
+            let mut positions = fields.filter(|(_, (_, field))| is_same_name(field, &name)).peekable();
+            if positions.peek().is_none() && !is_matched {
                 map.next_value::<IgnoredAny>()?;
                 continue;
             }
             let raw: &'d RawValue = map.next_value()?;
             let value = parse_value(raw.get()).map_err(<M::Error as de::Error>::custom)?;
-            for (index, (_, field)) in self.stage.fields.iter().enumerate() {
-                if *field == name {
-                    self.extracted[index].1 = value.clone();
-                }
-            }
+            positions.for_each(|(index, _)| self.extracted[index].1 = value.clone());
             if is_matched {
                 self.extracted.push((Text::Owned(name.into_owned()), value));
             }
@@ -220,7 +217,7 @@ pub(super) struct JsonString<'d>(#[serde(borrow)] pub Text<'d>);
 /// Converts the text of a valid JSON value.
 fn parse_value(text: &str) -> Result<Value<'_>, serde_json::Error> {
     match text.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')) {
-        Some(inner) if !inner.contains('\\') => Ok(inner.into()),
+        Some(inner) if memchr::memchr(b'\\', inner.as_bytes()).is_none() => Ok(inner.into()),
         _ => parse_document(text).map(to_value),
     }
 }
@@ -328,18 +325,18 @@ fn is_too_large(row: &Row<'_>, copies: usize) -> bool {
 }
 
 impl Stage for Splitter {
-    fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
         let input = row.input(self.source.as_deref());
         let array = input.as_deref().filter(|text| text.trim_start().starts_with('['));
         match array.map(serde_json::from_str::<Vec<&RawValue>>) {
             Some(Ok(elements)) if elements.is_empty() => self.empty.inc(),
-            Some(Ok(elements)) if is_too_large(&row, elements.len()) => {
+            Some(Ok(elements)) if is_too_large(row, elements.len()) => {
                 self.too_large.add(1);
                 next(row);
             }
             Some(Ok(elements)) => {
                 for element in elements {
-                    next(row.with_line(element.get().to_owned().into()));
+                    next(&mut row.with_line(element.get().to_owned().into()));
                 }
             }
             _ => next(row),

@@ -90,16 +90,19 @@ pub struct Exports {
     pub receiver: LogsReceiver,
 }
 
-/// `stream_keys` has a slot for each stream of the batch.
-fn to_rows<'a>(lines: Lines<'a>, stream_keys: &'a [OnceLock<u64>]) -> impl Iterator<Item = Row<'a>> {
-    lines.entries.iter().filter_map(move |entry| {
-        let labels = lines.streams.get(entry.stream as usize)?;
+/// Passes each line to `visit` as a row. `stream_keys` has a slot for each stream of the batch.
+fn for_each_row<'a>(lines: Lines<'a>, stream_keys: &'a [OnceLock<u64>], mut visit: impl FnMut(&mut Row<'a>)) {
+    let Some(first_stream) = lines.streams.first() else { return };
+    let mut row = Row::new(0, "", first_stream, &[], lines.receipt);
+
+    for entry in lines.entries {
+        let Some(labels) = lines.streams.get(entry.stream as usize) else { continue };
         let receipt = lines.receipt.for_stream(entry.stream);
 
-        let mut row = Row::new(entry.time, entry.line, labels, lines.metadata_of(entry), receipt);
+        row.reset(entry.time, entry.line, labels, lines.metadata_of(entry), receipt);
         row.labels.base_key = stream_keys.get(entry.stream as usize);
-        Some(row)
-    })
+        visit(&mut row);
+    }
 }
 
 /// The pipeline built from one version of the arguments.
@@ -141,7 +144,7 @@ impl Drop for Process {
         let mut lines = 0_u64;
         self.pipeline.release(ReleaseScope::All, &mut |row| {
             lines += 1;
-            drop(row.origin.into_held().take());
+            drop(row.origin.take().into_held().take());
         });
         if lines > 0 {
             tracing::warn!(
@@ -197,10 +200,7 @@ impl Transform for Process {
 
         let stream_keys = vec![OnceLock::new(); lines.streams.len()];
         let mut rows = Batch::new(&self.streams, lines.entries.len());
-        for mut row in to_rows(lines, &stream_keys) {
-            row.labels.changes = std::mem::take(&mut rows.spare_changes);
-            self.pipeline.run(row, &mut |row| rows.push(row));
-        }
+        for_each_row(lines, &stream_keys, |row| self.pipeline.run(row, &mut |row| rows.push(row)));
         rows.forward(next);
     }
 
@@ -211,7 +211,7 @@ impl Transform for Process {
 
 impl Buffering<Logs> for Process {
     fn tick(&self) -> Option<Duration> {
-        if self.pipeline.needs_timer() { Some(Duration::from_millis(250)) } else { None }
+        self.pipeline.tick_interval()
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Logs>) {
@@ -237,9 +237,9 @@ impl Staged<Logs> for Process {
         let stream_keys = vec![OnceLock::new(); lines.streams.len()];
         let mut rows = Batch::new(&self.streams, lines.entries.len());
         let mut dropping = None;
-        for row in to_rows(lines, &stream_keys) {
-            dropping = self.pipeline.trace(row, &mut |row| rows.push(row));
-        }
+        for_each_row(lines, &stream_keys, |row| {
+            dropping = self.pipeline.trace(row, &mut |row| rows.push(row))
+        });
         rows.forward(next);
 
         dropping

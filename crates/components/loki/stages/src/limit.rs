@@ -1,7 +1,7 @@
 //! `stage.limit`: rate-limits lines.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use component::{BuildError, Eviction, RateLimits, Rates};
 use model::{PauseGuard, Receipt};
@@ -13,7 +13,7 @@ use self_metrics::{AccountEntry, LossCause, items};
 use syntax::Block;
 
 use super::row::Row;
-use super::stage::{BuildContext, Stage};
+use super::stage::{BuildContext, Stage, TICK_INTERVAL, forward_owned};
 use super::warning::Warning;
 
 /// The lower bound of `max_distinct_labels`, as in Alloy.
@@ -154,8 +154,8 @@ impl DroppingLimiter {
 }
 
 impl Stage for DroppingLimiter {
-    fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
-        if self.admits(&row) { next(row) } else { self.dropped.inc() }
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
+        if self.admits(row) { next(row) } else { self.dropped.inc() }
     }
 }
 
@@ -206,7 +206,7 @@ impl DelayingLimiter {
 }
 
 impl Stage for DelayingLimiter {
-    fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
         let mut queue = self.queue.lock();
         if queue.rows.is_empty() && queue.bucket.try_take(1, Instant::now()) {
             drop(queue);
@@ -221,13 +221,13 @@ impl Stage for DelayingLimiter {
         let bytes = row.memory_size();
         let becomes_full = queue.bytes < max_delayed_bytes() && queue.bytes + bytes >= max_delayed_bytes();
         queue.bytes += bytes;
-        queue.rows.push_back((row.into_owned(), bytes));
+        queue.rows.push_back((row.take().into_owned(), bytes));
         drop(queue);
         self.delayed.inc();
         self.full.add(u64::from(becomes_full));
     }
 
-    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(&mut Row<'a>)) {
         let mut queue = self.queue.lock();
         let count = match scope {
             ReleaseScope::All => queue.rows.len(),
@@ -248,11 +248,11 @@ impl Stage for DelayingLimiter {
             queue.pauses.shrink_to_fit();
         }
         drop(queue);
-        due.into_iter().for_each(|(row, _)| next(row));
+        due.into_iter().for_each(|(row, _)| forward_owned(row, next));
     }
 
-    fn needs_timer(&self) -> bool {
-        true
+    fn tick_interval(&self) -> Option<Duration> {
+        Some(TICK_INTERVAL)
     }
 
     fn has_buffered(&self) -> bool {

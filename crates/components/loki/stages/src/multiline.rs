@@ -10,7 +10,7 @@ use syntax::Block;
 
 use super::regex::compile;
 use super::row::Row;
-use super::stage::{BuildContext, Stage};
+use super::stage::{BuildContext, Stage, TICK_INTERVAL, forward_owned};
 use super::warning::Warning;
 
 /// The size at which a record is forwarded, regardless of `max_lines`.
@@ -88,7 +88,7 @@ fn take_lines(record: &mut HeldRecord<FirstLine>) -> Option<Row<'static>> {
 }
 
 impl Stage for MultilineStage {
-    fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
         let is_first = self.first_line.is_match(&row.line);
         let key = row.labels.stream_key();
         let mut completed = Vec::new();
@@ -96,13 +96,13 @@ impl Stage for MultilineStage {
 
         if is_first {
             completed.extend(records.remove(&key).as_mut().and_then(take_lines));
-            records.insert(key, self.start_record(row));
+            records.insert(key, self.start_record(row.take()));
         } else if let Some(record) = records.get_mut(&key) {
             // The timer can be coarser than `max_wait_time`.
             if record.waited() >= self.block.max_wait_time {
                 completed.extend(take_lines(record));
             }
-            record.append("\n", self.trimmed(&row.line), row.origin.into_held().take());
+            record.append("\n", self.trimmed(&row.line), row.origin.take().into_held().take());
             record.restart_timeout();
         } else {
             drop(records);
@@ -111,18 +111,18 @@ impl Stage for MultilineStage {
 
         self.apply_limits(&mut records, key, &mut completed);
         drop(records);
-        completed.into_iter().for_each(next);
+        completed.into_iter().for_each(|row| forward_owned(row, next));
     }
 
-    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(Row<'a>)) {
+    fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(&mut Row<'a>)) {
         let mut released = self.pending.lock().release(scope, self.block.max_wait_time);
         for row in released.iter_mut().filter_map(take_lines) {
-            next(row);
+            forward_owned(row, next);
         }
     }
 
-    fn needs_timer(&self) -> bool {
-        true
+    fn tick_interval(&self) -> Option<Duration> {
+        Some(TICK_INTERVAL)
     }
 
     fn has_buffered(&self) -> bool {

@@ -11,6 +11,12 @@ use super::row_labels::RowLabels;
 /// A string that is borrowed from the batch or a stage's arguments, or produced by a stage.
 pub(super) type Text<'a> = Cow<'a, str>;
 
+/// Compares two names. Most differ in their length or their first byte, which saves a call of `memcmp`.
+#[inline]
+pub(super) fn is_same_name(a: &str, b: &str) -> bool {
+    a.len() == b.len() && a.as_bytes().first() == b.as_bytes().first() && (std::ptr::eq(a, b) || a == b)
+}
+
 /// A log line with its labels, structured metadata and extracted values.
 pub(super) struct Row<'a> {
     /// Nanoseconds since the epoch.
@@ -70,21 +76,57 @@ impl<'a> Row<'a> {
         metadata: Pairs<'a>,
         receipt: &'a Receipt,
     ) -> Self {
-        let metadata = metadata.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
-        Self {
+        let mut row = Self {
             time,
-            line: line.into(),
+            line: Text::default(),
             labels: RowLabels::new(labels),
             values: Vec::new(),
             value_index: KeyIndex::default(),
-            metadata,
+            metadata: Vec::new(),
             origin: Origin::Batch(receipt),
+        };
+        row.reset(time, line, labels, metadata, receipt);
+        row
+    }
+
+    /// Like [`Row::new`], but keeps the buffers.
+    #[inline]
+    pub fn reset(
+        &mut self,
+        time: i64,
+        line: &'a str,
+        labels: &'a Labels,
+        metadata: Pairs<'a>,
+        receipt: &'a Receipt,
+    ) {
+        self.time = time;
+        self.line = line.into();
+        self.labels.reset(labels);
+        if !self.values.is_empty() {
+            self.values.clear();
+            self.value_index = KeyIndex::default();
+        }
+        self.metadata.clear();
+        self.metadata.extend(metadata.iter().map(|(name, value)| ((*name).into(), (*value).into())));
+        self.origin = Origin::Batch(receipt);
+    }
+
+    /// Moves the content to a new row.
+    pub fn take(&mut self) -> Self {
+        Self {
+            time: self.time,
+            line: std::mem::take(&mut self.line),
+            labels: self.labels.take(),
+            values: std::mem::take(&mut self.values),
+            value_index: std::mem::take(&mut self.value_index),
+            metadata: std::mem::take(&mut self.metadata),
+            origin: self.origin.take(),
         }
     }
 
     /// Returns an extracted value, falling back to the line's original label of that name.
     pub fn value(&self, name: &str) -> Option<Value<'a>> {
-        match self.values.iter().find(|(existing, _)| existing == name) {
+        match self.values.iter().find(|(existing, _)| is_same_name(existing, name)) {
             Some((_, value)) => value.clone(),
             None => self.labels.original(name).map(Value::Text),
         }
@@ -92,7 +134,10 @@ impl<'a> Row<'a> {
 
     /// Returns an extracted value as a string.
     pub fn text(&self, name: &str) -> Option<Text<'a>> {
-        self.value(name)?.text()
+        match self.value(name)? {
+            Value::Text(text) => Some(text),
+            other => other.text(),
+        }
     }
 
     /// Returns a stage's input: the extracted value `source`, or the line if `source` is `None`.
@@ -101,6 +146,7 @@ impl<'a> Row<'a> {
     }
 
     /// Sets an extracted value.
+    #[inline]
     pub fn extract(&mut self, name: impl Into<Text<'a>>, value: impl Into<Value<'a>>) {
         self.set(name.into(), Some(value.into()));
     }
@@ -110,6 +156,7 @@ impl<'a> Row<'a> {
         self.set(name.into(), None);
     }
 
+    #[inline]
     fn set(&mut self, name: Text<'a>, value: Option<Value<'a>>) {
         self.value_index.upsert(&mut self.values, name, value);
     }
@@ -159,7 +206,7 @@ impl<'a> Row<'a> {
     /// Detaches the row from its batch, and splits off its line and its receipts for a held record.
     pub fn into_parts(mut self) -> (Row<'static>, Text<'a>, Vec<Receipt>) {
         let line = std::mem::take(&mut self.line);
-        let origin = std::mem::replace(&mut self.origin, Origin::Held(HeldReceipts::default()));
+        let origin = self.origin.take();
 
         (self.into_owned(), line, origin.into_held().take())
     }
@@ -229,6 +276,11 @@ impl Origin<'_> {
             Self::Batch(receipt) => std::slice::from_ref(*receipt),
             Self::Held(held) => &held.0,
         }
+    }
+
+    /// Moves the receipts to a new value.
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::Held(HeldReceipts::default()))
     }
 
     pub fn into_held(self) -> HeldReceipts {

@@ -9,7 +9,7 @@ use hashbrown::DefaultHashBuilder;
 use model::key_index::has_key;
 use model::{Labels, LabelsBuilder};
 
-use super::row::Text;
+use super::row::{Text, is_same_name};
 
 /// The sorted names that a `stage.label_keep` lists.
 #[derive(Clone)]
@@ -49,6 +49,25 @@ impl<'a> RowLabels<'a> {
         Self { base: Cow::Borrowed(base), base_key: None, kept: None, changes: Vec::new() }
     }
 
+    /// Like [`RowLabels::new`], but keeps the buffer.
+    #[inline]
+    pub fn reset(&mut self, base: &'a Labels) {
+        self.base = Cow::Borrowed(base);
+        self.base_key = None;
+        self.kept = None;
+        self.changes.clear();
+    }
+
+    /// Moves the changes to a new value.
+    pub fn take(&mut self) -> Self {
+        Self {
+            base: self.base.clone(),
+            base_key: self.base_key,
+            kept: self.kept.take(),
+            changes: std::mem::take(&mut self.changes),
+        }
+    }
+
     /// Detaches the labels from their batch.
     pub fn into_owned(self) -> RowLabels<'static> {
         let owned = |text: Text<'_>| -> Text<'static> { text.into_owned().into() };
@@ -64,7 +83,12 @@ impl<'a> RowLabels<'a> {
     pub fn is_identical(&self, other: &Self) -> bool {
         std::ptr::eq(&*self.base, &*other.base)
             && self.kept_id() == other.kept_id()
-            && self.changes == other.changes
+            && self.changes.len() == other.changes.len()
+            && self
+                .changes
+                .iter()
+                .zip(&other.changes)
+                .all(|(a, b)| is_same_name(&a.0, &b.0) && is_same_name(&a.1, &b.1))
     }
 
     /// Identifies the names that the original labels are limited to, if any.
@@ -96,7 +120,7 @@ impl<'a> RowLabels<'a> {
 
     /// Returns the current value of a label.
     pub fn get(&self, name: &str) -> Option<Text<'a>> {
-        match self.changes.iter().find(|(existing, _)| existing == name) {
+        match self.changes.iter().find(|(existing, _)| is_same_name(existing, name)) {
             Some((_, value)) => Some(value.clone()).filter(|value| !value.is_empty()),
             None if self.is_kept(name) => self.original(name),
             None => None,
@@ -106,7 +130,7 @@ impl<'a> RowLabels<'a> {
     #[inline]
     pub fn set(&mut self, name: impl Into<Text<'a>>, value: impl Into<Text<'a>>) {
         let (name, value) = (name.into(), value.into());
-        match self.changes.iter_mut().find(|(existing, _)| *existing == name) {
+        match self.changes.iter_mut().find(|(existing, _)| is_same_name(existing, &name)) {
             Some((_, existing)) => *existing = value,
             None => self.changes.push((name, value)),
         }

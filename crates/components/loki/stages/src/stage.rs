@@ -1,5 +1,7 @@
 //! The stage traits, the pipeline and the list of stage blocks.
 
+use std::time::Duration;
+
 use component::DroppingStage;
 use component::{BuildError, Footprint, Locality};
 use prometheus::IntCounter;
@@ -16,16 +18,22 @@ use super::{
 };
 use super::{sampling, template, text, timestamp, windows};
 
+/// How often buffered rows are checked for their timeouts.
+pub(super) const TICK_INTERVAL: Duration = Duration::from_millis(250);
+
 /// A pipeline stage, which emits zero or more rows for each input row.
+///
+/// Rows are passed by reference, because they are large and the next line reuses their buffers. The content
+/// of a row is unspecified after it was passed on.
 pub(super) trait Stage: Send + Sync {
-    fn run<'a>(&'a self, row: Row<'a>, next: &mut dyn FnMut(Row<'a>));
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>));
 
     /// Emits buffered rows: those that are due, or all of them.
-    fn release<'a>(&'a self, _scope: ReleaseScope, _next: &mut dyn FnMut(Row<'a>)) {}
+    fn release<'a>(&'a self, _scope: ReleaseScope, _next: &mut dyn FnMut(&mut Row<'a>)) {}
 
-    /// Returns whether the stage needs the timer to release rows.
-    fn needs_timer(&self) -> bool {
-        false
+    /// Returns the time after which the stage may have rows to release, or `None` if it needs no timer.
+    fn tick_interval(&self) -> Option<Duration> {
+        None
     }
 
     /// Returns whether the stage has buffered rows.
@@ -51,8 +59,8 @@ pub(super) trait Edit: Send + Sync {
 }
 
 impl<E: Edit> Stage for E {
-    fn run<'a>(&'a self, mut row: Row<'a>, next: &mut dyn FnMut(Row<'a>)) {
-        if self.edit(&mut row) {
+    fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
+        if self.edit(row) {
             next(row);
         }
     }
@@ -75,13 +83,17 @@ impl Pipeline {
     }
 
     /// Runs a row through all stages.
-    pub fn run<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) {
+    pub fn run<'a>(&'a self, row: &mut Row<'a>, out: &mut dyn FnMut(&mut Row<'a>)) {
         row.copy_labels_to_values();
         run_stages(&self.0, row, out);
     }
 
     /// Runs a row through all stages and returns the number of stages that it passed.
-    pub fn trace<'a>(&'a self, mut row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) -> Option<DroppingStage> {
+    pub fn trace<'a>(
+        &'a self,
+        row: &mut Row<'a>,
+        out: &mut dyn FnMut(&mut Row<'a>),
+    ) -> Option<DroppingStage> {
         row.copy_labels_to_values();
         self.trace_from(0, row, out)
     }
@@ -89,8 +101,8 @@ impl Pipeline {
     fn trace_from<'a>(
         &'a self,
         index: usize,
-        row: Row<'a>,
-        out: &mut dyn FnMut(Row<'a>),
+        row: &mut Row<'a>,
+        out: &mut dyn FnMut(&mut Row<'a>),
     ) -> Option<DroppingStage> {
         let Some(stage) = self.0.get(index) else {
             out(row);
@@ -98,8 +110,8 @@ impl Pipeline {
         };
 
         let mut outcome = None;
-        let mut next = |row| outcome = Some(self.trace_from(index + 1, row, out));
-        let nested = match stage.nested_for(&row) {
+        let mut next = |row: &mut Row<'a>| outcome = Some(self.trace_from(index + 1, row, out));
+        let nested = match stage.nested_for(row) {
             Some(nested) => nested.trace(row, &mut next),
             None => {
                 stage.run(row, &mut next);
@@ -121,15 +133,15 @@ impl Pipeline {
     }
 
     /// See [`Stage::release`].
-    pub fn release<'a>(&'a self, scope: ReleaseScope, out: &mut dyn FnMut(Row<'a>)) {
+    pub fn release<'a>(&'a self, scope: ReleaseScope, out: &mut dyn FnMut(&mut Row<'a>)) {
         for (index, stage) in self.0.iter().enumerate() {
             stage.release(scope, &mut |row| run_stages(&self.0[index + 1..], row, out));
         }
     }
 
-    /// See [`Stage::needs_timer`].
-    pub fn needs_timer(&self) -> bool {
-        self.0.iter().any(|stage| stage.needs_timer())
+    /// See [`Stage::tick_interval`].
+    pub fn tick_interval(&self) -> Option<Duration> {
+        self.0.iter().filter_map(|stage| stage.tick_interval()).min()
     }
 
     /// See [`Stage::has_buffered`].
@@ -143,7 +155,12 @@ impl Pipeline {
     }
 }
 
-fn run_stages<'a>(stages: &'a [Box<dyn Stage>], row: Row<'a>, out: &mut dyn FnMut(Row<'a>)) {
+/// Passes on a row that a stage has buffered.
+pub(super) fn forward_owned<'a>(mut row: Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
+    next(&mut row);
+}
+
+fn run_stages<'a>(stages: &'a [Box<dyn Stage>], row: &mut Row<'a>, out: &mut dyn FnMut(&mut Row<'a>)) {
     match stages.split_first() {
         None => out(row),
         Some((first, rest)) => first.run(row, &mut |row| run_stages(rest, row, out)),

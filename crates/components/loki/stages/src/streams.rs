@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::collections::VecDeque;
 use std::hash::BuildHasher as _;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use component::Fanout;
@@ -114,11 +115,12 @@ pub(super) struct Batch<'a> {
     stream_indexes: HashMap<Labels, u32>,
     /// The most recent label sets with their stream indexes. Most batches have few streams.
     recent: VecDeque<(RowLabels<'a>, u32)>,
-    metadata: Vec<Vec<(Text<'a>, Text<'a>)>>,
+    /// The structured metadata of all rows.
+    metadata: Vec<(Text<'a>, Text<'a>)>,
+    /// The part of `metadata` for each row that has any.
+    metadata_ranges: Vec<Range<usize>>,
     /// The receipts of the rows, by stream, so that a later component can buffer one stream by itself.
     receipts: Vec<StreamReceipts<'a>>,
-    /// The previous row's buffer of label changes, for reuse by the next row.
-    pub spare_changes: Vec<(Text<'a>, Text<'a>)>,
 }
 
 /// The receipts of the rows of one stream.
@@ -130,9 +132,9 @@ struct StreamReceipts<'a> {
 }
 
 impl<'a> StreamReceipts<'a> {
-    fn add(&mut self, origin: Origin<'a>) {
-        match origin {
-            Origin::Held(mut held) => self.receipts.append(&mut held.take()),
+    fn add(&mut self, origin: &mut Origin<'a>) {
+        match *origin {
+            Origin::Held(ref mut held) => self.receipts.append(&mut held.take()),
             Origin::Batch(receipt) => {
                 if !self.last.is_some_and(|last| std::ptr::eq(last, receipt)) {
                     self.last = Some(receipt);
@@ -165,36 +167,40 @@ impl<'a> Batch<'a> {
             stream_indexes: HashMap::new(),
             recent: VecDeque::new(),
             metadata: Vec::new(),
+            metadata_ranges: Vec::new(),
             receipts: Vec::new(),
-            spare_changes: Vec::new(),
         }
     }
 
-    pub fn push(&mut self, row: Row<'a>) {
+    pub fn push(&mut self, row: &mut Row<'a>) {
         let mut metadata = 0;
         if !row.metadata.is_empty() {
-            self.metadata.push(row.metadata);
-            metadata = self.metadata.len() as u32;
+            let start = self.metadata.len();
+            self.metadata.append(&mut row.metadata);
+            self.metadata_ranges.push(start..self.metadata.len());
+            metadata = self.metadata_ranges.len() as u32;
         }
-        let stream = self.stream_index(row.labels);
-        self.receipts[stream as usize].add(row.origin);
-        self.lines.push(Line { time: row.time, text: row.line, stream, metadata });
+        let stream = self.stream_index(&mut row.labels);
+        self.receipts[stream as usize].add(&mut row.origin);
+        self.lines.push(Line { time: row.time, text: std::mem::take(&mut row.line), stream, metadata });
     }
 
-    fn stream_index(&mut self, row_labels: RowLabels<'a>) -> u32 {
-        if let Some((_, index)) = self.recent.iter().find(|(recent, _)| recent.is_identical(&row_labels)) {
-            self.spare_changes = row_labels.changes;
-            self.spare_changes.clear();
+    fn stream_index(&mut self, row_labels: &mut RowLabels<'a>) -> u32 {
+        if let Some((_, index)) = self.recent.iter().find(|(recent, _)| recent.is_identical(row_labels)) {
             return *index;
         }
-        let labels = self.label_cache.labels(&row_labels);
+        let labels = self.label_cache.labels(row_labels);
         let index = *self.stream_indexes.entry_ref(&*labels).or_insert_with(|| {
             self.streams.push(labels.clone().into_owned());
             self.receipts.push(StreamReceipts::default());
             self.streams.len() as u32 - 1
         });
-        self.recent.truncate(RECENT_LABEL_SETS - 1);
-        self.recent.push_front((row_labels, index));
+        self.recent.push_front((row_labels.take(), index));
+        if self.recent.len() > RECENT_LABEL_SETS
+            && let Some((oldest, _)) = self.recent.pop_back()
+        {
+            row_labels.changes = oldest.changes; // the next row reuses the buffer
+        }
         index
     }
 
@@ -205,12 +211,9 @@ impl<'a> Batch<'a> {
         }
         let receipts = self.receipts.into_iter().map(|receipts| Receipt::combine(receipts.receipts));
         let receipt = Receipt::by_stream(receipts.collect());
-        let metadata: Vec<Vec<(&str, &str)>> = self
-            .metadata
-            .iter()
-            .map(|pairs| pairs.iter().map(|(name, value)| (&**name, &**value)).collect())
-            .collect();
-        let metadata: Vec<Pairs<'_>> = metadata.iter().map(Vec::as_slice).collect();
+        let pairs: Vec<(&str, &str)> =
+            self.metadata.iter().map(|(name, value)| (&**name, &**value)).collect();
+        let metadata: Vec<Pairs<'_>> = self.metadata_ranges.into_iter().map(|range| &pairs[range]).collect();
         let entries: Vec<Entry<'_>> = self
             .lines
             .iter()

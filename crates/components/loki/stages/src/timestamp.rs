@@ -1,15 +1,16 @@
 //! `stage.timestamp`: sets the timestamp of a line from an extracted value.
 
 use std::cell::Cell;
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use go_compat::time::Layout;
+use hashbrown::HashMap;
 use jiff::civil::DateTime;
 use jiff::tz::TimeZone;
 use parking_lot::Mutex;
 use syntax::Block;
 
+use super::formats::parse_time;
 use super::row::Row;
 use super::stage::Edit;
 use crate::now;
@@ -80,7 +81,7 @@ impl Timestamp {
         let formats = std::iter::once(&self.format).chain(&self.fallback_formats);
         let suspicious = formats.into_iter().find(|format| match Format::new(format, None) {
             Format::Layout(layout, _) => layout.is_literal(),
-            Format::Unix | Format::EpochUnits(_) => false,
+            Format::Unix | Format::EpochUnits(_) | Format::Rfc3339 => false,
         })?;
         Some(format!(
             "stage.timestamp: format {suspicious:?} contains no time elements, so timestamps are not changed; \
@@ -119,6 +120,7 @@ enum Format {
     Unix,
     /// An integer since the epoch, in units of this many nanoseconds.
     EpochUnits(i64),
+    Rfc3339,
     Layout(Layout, Location),
 }
 
@@ -139,6 +141,7 @@ impl Format {
             "UnixMs" => return Self::EpochUnits(1_000_000),
             "UnixUs" => return Self::EpochUnits(1_000),
             "UnixNs" => return Self::EpochUnits(1),
+            "RFC3339" | "RFC3339Nano" => return Self::Rfc3339,
             "ANSIC" => "Mon Jan _2 15:04:05 2006",
             "UnixDate" => "Mon Jan _2 15:04:05 MST 2006",
             "RubyDate" => "Mon Jan 02 15:04:05 -0700 2006",
@@ -147,7 +150,6 @@ impl Format {
             "RFC850" => "Monday, 02-Jan-06 15:04:05 MST",
             "RFC1123" => "Mon, 02 Jan 2006 15:04:05 MST",
             "RFC1123Z" => "Mon, 02 Jan 2006 15:04:05 -0700",
-            "RFC3339" | "RFC3339Nano" => "2006-01-02T15:04:05Z07:00",
             custom => {
                 return Self::Layout(
                     Layout::new(custom),
@@ -162,17 +164,18 @@ impl Format {
         match self {
             Self::Unix => parse_unix(text),
             Self::EpochUnits(nanos) => text.parse::<i64>().ok()?.checked_mul(*nanos),
-            Self::Layout(layout, location) => parse_layout(layout, text, location, now()),
+            Self::Rfc3339 => parse_time(text),
+            Self::Layout(layout, location) => parse_layout(layout, text, location, now),
         }
     }
 }
 
 /// Parses `text` into nanoseconds since the epoch. If the layout has no year, it is inferred from `now`.
-fn parse_layout(layout: &Layout, text: &str, location: &Location, now: i64) -> Option<i64> {
+fn parse_layout(layout: &Layout, text: &str, location: &Location, now: impl FnOnce() -> i64) -> Option<i64> {
     let mut fields = layout.parse(text)?;
 
     if fields.year.is_none() {
-        let today = TimeZone::UTC.to_datetime(jiff::Timestamp::from_nanosecond(now.into()).ok()?);
+        let today = TimeZone::UTC.to_datetime(jiff::Timestamp::from_nanosecond(now().into()).ok()?);
 
         // Go parses such a time in the year 0, which is a leap year.
         let parsed = fields.datetime_in(0).ok()?;
@@ -372,7 +375,7 @@ mod tests {
             ("2028-03-01", "Jan 2", "Feb 29", "2028-02-29"),
         ] {
             let parsed =
-                parse_layout(&Layout::new(layout), text, &Location::Host(TimeZone::UTC), nanos(today));
+                parse_layout(&Layout::new(layout), text, &Location::Host(TimeZone::UTC), || nanos(today));
             assert_eq!(parsed, Some(nanos(expected)), "{text} on {today}");
         }
     }
@@ -394,7 +397,11 @@ mod tests {
             ("2006-01-02 15:04 -0700 MST", "2026-07-01 10:00 +0500 CEST", "2026-07-01T05:00:00Z"),
             ("2006-01-02 15:04", "2026-07-01 10:00", "2026-07-01T10:00:00Z"),
         ] {
-            assert_eq!(parse_layout(&Layout::new(layout), text, &berlin, now), rfc3339(expected), "{text}");
+            assert_eq!(
+                parse_layout(&Layout::new(layout), text, &berlin, || now),
+                rfc3339(expected),
+                "{text}"
+            );
         }
     }
 
@@ -436,6 +443,15 @@ mod tests {
         fn rfc3339_parser_agrees_with_jiff(nanos in 0_i64..4_000_000_000_000_000_000) {
             let text = jiff::Timestamp::from_nanosecond(nanos.into()).unwrap().to_string();
             prop_assert_eq!(rfc3339(&text), Some(nanos));
+        }
+
+        #[test]
+        fn rfc3339_format_agrees_with_its_layout(
+            text in "(1[6-9]|2[0-2])[0-9]{2}-(0[0-9]|1[0-3])-[0-3][0-9][TTTTt ][0-2]?[0-9]:[0-6][0-9]:[0-6][0-9]\
+                     ([.,][0-9]{0,11})?(Z|Z|z|[+-][0-2][0-9]:?[0-6][0-9])? ?",
+        ) {
+            let parse = |format| Format::new(format, None).parse(&text);
+            prop_assert_eq!(parse("RFC3339"), parse("2006-01-02T15:04:05Z07:00"));
         }
 
         #[test]

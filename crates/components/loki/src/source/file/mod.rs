@@ -19,8 +19,8 @@ use model::flow::Downstream as _;
 use model::logs::Logs;
 use syntax::Block;
 use tail::{
-    BOOKMARK_LABEL, Bookmark, FileSearch, IGNORED_BYTES_LABEL, Listings, Options, ReadProblem, TailedFiles,
-    TextProblem,
+    BOOKMARK_LABEL, Bookmark, DirectoryCache, FileSearch, IGNORED_BYTES_LABEL, Listings, Options,
+    ReadProblem, Rounds, TailedFiles, TextProblem,
 };
 
 use alloy_positions::Offset;
@@ -43,9 +43,10 @@ const CORRUPTION_REPORT_TIME: Duration = Duration::from_secs(3600);
 /// The component's state.
 pub struct File(Tailer);
 
-/// The reader's state. It moves to a blocking thread for each round of file I/O.
+/// The reader's state. It moves to a blocking thread for the rounds of file I/O, and returns for each event.
 struct Tailer {
     files: TailedFiles,
+    directories: DirectoryCache,
     arguments: Arguments,
     outputs: Fanout<Logs>,
     metrics: Metrics,
@@ -103,27 +104,35 @@ impl Component for File {
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
         let mut tailer = self.0;
+        let mut next_round = Instant::now();
         loop {
-            let round = spawn_blocking(move || {
-                let delay = tailer.poll_round();
-                (tailer, delay)
-            });
-            let delay;
-            (tailer, delay) = round.await.map_err(RunError::new)?;
-            let next_round = tokio::time::sleep(delay);
-            tokio::pin!(next_round);
-            loop {
-                tokio::select! {
-                    biased;
-                    event = context.next() => match event {
-                        Event::Update(arguments) => tailer.update(arguments, context.setup()),
-                        Event::Debug(reply) => reply.send_sources(|| tailer.debug_info(), || tailer.sources()),
-                        Event::Stop(_) => {
-                            tailer.stop().await;
-                            return Ok(());
-                        }
-                    },
-                    () = &mut next_round => break,
+            let mut event = tokio::select! {
+                biased;
+                event = context.next() => Some(event),
+                () = tokio::time::sleep_until(next_round.into()) => None,
+            };
+
+            if event.is_none() {
+                let (rounds, guard) = Rounds::new();
+                let mut task = spawn_blocking(move || (rounds.run(|| tailer.poll_round()), tailer));
+                let result = tokio::select! {
+                    result = &mut task => result,
+                    next = context.next() => {
+                        event = Some(next);
+                        drop(guard);
+                        task.await
+                    }
+                };
+                (next_round, tailer) = result.map_err(RunError::new)?;
+            }
+
+            match event {
+                None => {}
+                Some(Event::Update(arguments)) => tailer.update(arguments, context.setup()),
+                Some(Event::Debug(reply)) => reply.send_sources(|| tailer.debug_info(), || tailer.sources()),
+                Some(Event::Stop(_)) => {
+                    tailer.stop().await;
+                    return Ok(());
                 }
             }
         }
@@ -155,6 +164,7 @@ impl Tailer {
         let outputs = Fanout::new(arguments.forward_to.clone(), setup).map_err(BuildError::new)?;
         let mut tailer = Self {
             files,
+            directories: DirectoryCache::default(),
             arguments,
             outputs,
             metrics: Metrics::new(setup.metrics()).map_err(BuildError::new)?,
@@ -198,13 +208,14 @@ impl Tailer {
         self.last_report = None;
         self.has_new_targets = true;
         let previous_errors = std::mem::take(&mut self.target_errors);
-        let mut listings = Listings::default();
         self.files.follow_each(self.last_discovery, |add_file| {
-            for Target(labels) in &self.arguments.targets {
-                let max_age = self.arguments.file_match.ignore_older_than;
-                let errors = resolve_target(labels, &self.arguments, max_age, &mut listings, add_file);
-                self.target_errors.extend(errors);
-            }
+            Listings::with_cache(&mut self.directories, |listings| {
+                for Target(labels) in &self.arguments.targets {
+                    let max_age = self.arguments.file_match.ignore_older_than;
+                    let errors = resolve_target(labels, &self.arguments, max_age, listings, add_file);
+                    self.target_errors.extend(errors);
+                }
+            });
         });
         for error in self.target_errors.difference(&previous_errors) {
             tracing::warn!(component_id = &*self.id, %error, "failed to resolve a target");
