@@ -23,6 +23,9 @@ pub const HEAP_STACK_INTERVAL: u64 = 2 << 20;
 pub const HEAP_SAMPLE_INTERVALS: RangeInclusive<u64> = 4 << 10..=HEAP_STACK_INTERVAL;
 
 const FILTER_BITS: u32 = 16;
+/// A cache line has 64 bytes, and a page of the allocator at least 64 KiB.
+const LINE_BITS: u32 = 6;
+const PAGE_BITS: u32 = 16;
 const SHARDS: usize = 64;
 /// The maximum number of live samples in a shard. By default, all shards together represent 64 GiB.
 const SHARD_CAPACITY: usize = 4_096;
@@ -130,9 +133,12 @@ pub(crate) fn on_free(address: usize) {
     }
 }
 
+/// The blocks of one allocator page share a cache line of the filter, or most frees would miss the cache.
 #[inline]
 fn filter_index(address: usize) -> usize {
-    ((address as u64).wrapping_mul(GOLDEN_RATIO) >> (u64::BITS - FILTER_BITS)) as usize
+    let hash =
+        |key: usize, bits: u32| ((key as u64).wrapping_mul(GOLDEN_RATIO) >> (u64::BITS - bits)) as usize;
+    hash(address >> PAGE_BITS, FILTER_BITS - LINE_BITS) << LINE_BITS | hash(address, LINE_BITS)
 }
 
 #[cold]

@@ -55,7 +55,9 @@ pub use client::poller::{UrlPoller, UrlPollerConfig};
 pub use client::probe;
 pub use client::window::ReadPace;
 pub use client::{Client, ClientOptions, Http2Use, USER_AGENT};
-pub use compression::{BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER};
+pub use compression::{
+    BodyEncoding, DecodeError, Decoder, DecompressError, Encoding, OUTPUT_BUFFER, OneShotInflater,
+};
 pub use config::{
     Authorization, AzureAdConfig, AzureCertificate, AzureCloud, AzureOAuth, AzureSdk, BasicAuth,
     CloudAuthConfig, ExtraClientOptions, GoogleIamConfig, GoogleTokenOptions, GrantOptions, HttpClientConfig,

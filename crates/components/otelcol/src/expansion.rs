@@ -41,7 +41,9 @@ pub(crate) fn exceeded(limit: usize) -> Rejection {
 pub(crate) fn check(telemetry: &Telemetry) -> Result<(), Rejection> {
     let (is_metrics, limit) = (telemetry.kind() == Kind::Metrics, limit(telemetry.len()));
     let max_copies = telemetry.items() + if is_metrics { telemetry.len() / BUCKET_BYTES } else { 0 };
-    if telemetry.len().saturating_mul(max_copies) <= limit {
+    // An item repeats at most its own resource group.
+    let largest_group = telemetry.resources().map(|group| group.content().len()).max().unwrap_or(0);
+    if largest_group.saturating_mul(max_copies) <= limit {
         return Ok(());
     }
     let mut repeated = 0;

@@ -1,10 +1,11 @@
 //! Client and server metrics of gRPC calls, under the names that Alloy gets from
 //! `go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc`.
 
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use otlp::Kind;
-use prometheus::HistogramVec;
+use prometheus::{Histogram, HistogramVec};
 
 use crate::own_metrics::{DEFAULT_BUCKETS, DURATION_BUCKETS};
 
@@ -45,6 +46,8 @@ pub(crate) struct RpcMetrics {
     /// The sizes of requests and of responses.
     sizes: [HistogramVec; 2],
     messages: [HistogramVec; 2],
+    /// By signal.
+    successes: Arc<[OnceLock<CallSeries>; Kind::ALL.len()]>,
 }
 
 impl RpcMetrics {
@@ -73,21 +76,51 @@ impl RpcMetrics {
                 histogram("requests_per_rpc", "Number of request messages per call.", &LABELS)?,
                 histogram("responses_per_rpc", "Number of response messages per call.", &LABELS)?,
             ],
+            successes: Arc::default(),
         })
     }
 
     pub fn observe(&self, call: &Call) {
+        // A success with both messages is the usual case, and its lookups cost more than the observations.
+        if call.code == 0 && call.sizes.iter().all(Option::is_some) {
+            self.successes[call.kind as usize].get_or_init(|| self.series(call)).observe(call);
+        } else {
+            self.series(call).observe(call);
+        }
+    }
+
+    fn series(&self, call: &Call) -> CallSeries {
         let method = format!("{}/Export", service(call.kind));
         let status = CODES.get(usize::from(call.code)).copied().unwrap_or("UNKNOWN");
-        let call_durations = self.call_durations.with_label_values(&["grpc", method.as_str(), status]);
-        call_durations.observe(call.duration.as_secs_f64());
         let code = call.code.to_string();
         let labels = ["grpc", service(call.kind), "Export", &code];
-        self.durations.with_label_values(&labels).observe(call.duration.as_secs_f64() * 1000.0);
+
+        CallSeries {
+            call_duration: self.call_durations.with_label_values(&["grpc", method.as_str(), status]),
+            duration: self.durations.with_label_values(&labels),
+            sizes: [0, 1].map(|at| call.sizes[at].map(|_| self.sizes[at].with_label_values(&labels[..3]))),
+            messages: self.messages.each_ref().map(|messages| messages.with_label_values(&labels)),
+        }
+    }
+}
+
+/// The series that a call updates.
+struct CallSeries {
+    call_duration: Histogram,
+    duration: Histogram,
+    sizes: [Option<Histogram>; 2],
+    messages: [Histogram; 2],
+}
+
+impl CallSeries {
+    fn observe(&self, call: &Call) {
+        self.call_duration.observe(call.duration.as_secs_f64());
+        self.duration.observe(call.duration.as_secs_f64() * 1000.0);
+
         for ((size, sizes), messages) in call.sizes.iter().zip(&self.sizes).zip(&self.messages) {
-            messages.with_label_values(&labels).observe(f64::from(size.is_some()));
-            if let Some(size) = size {
-                sizes.with_label_values(&labels[..3]).observe(*size as f64);
+            messages.observe(f64::from(size.is_some()));
+            if let (Some(size), Some(sizes)) = (size, sizes) {
+                sizes.observe(*size as f64);
             }
         }
     }

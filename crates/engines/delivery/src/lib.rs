@@ -12,6 +12,7 @@ mod dead_letters;
 mod delivery;
 mod endpoint;
 mod files;
+mod linger;
 mod ordering;
 mod partition_key;
 mod partitions;

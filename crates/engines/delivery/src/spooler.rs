@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use attribution::spawn_blocking;
+use parking_lot::Mutex;
 use self_metrics::{Fate, LossCause};
 use tokio::sync::oneshot;
 use tokio::task::JoinError;
@@ -19,6 +20,7 @@ use tracing::dispatcher;
 
 use crate::config::SyncPolicy;
 use crate::endpoint::{Endpoint, log};
+use crate::linger::{Linger, block_until};
 use crate::payload::Payload;
 use crate::queue::{Parked, PendingWrite, Phase};
 use crate::read_gate::ReadGate;
@@ -43,6 +45,31 @@ const FINAL_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// Calls [`Protocol::remainder`](crate::Protocol::remainder).
 pub(crate) type RemainderFn<P> = Arc<dyn Fn(&P, &dyn Fn(usize) -> bool) -> Option<P> + Send + Sync>;
 
+/// The start of the round that the blocking thread works on, unless it waits for work.
+struct CurrentRound(Mutex<Option<Instant>>);
+
+impl CurrentRound {
+    /// The first round includes the wait for a thread.
+    fn new() -> Self {
+        Self(Mutex::new(Some(Instant::now())))
+    }
+
+    fn begin(&self) {
+        *self.0.lock() = Some(Instant::now());
+    }
+
+    /// Returns how long the round has taken.
+    fn end(&self) -> Duration {
+        self.0.lock().take().map_or(Duration::ZERO, |started| started.elapsed())
+    }
+
+    /// Returns when to check again, or `None` if the round has taken [`SLOW_DISK`].
+    fn time_until_slow(&self) -> Option<Duration> {
+        let elapsed = self.0.lock().map_or(Duration::ZERO, |started| started.elapsed());
+        (elapsed < SLOW_DISK).then(|| SLOW_DISK - elapsed)
+    }
+}
+
 /// The state of the spool task. It moves to a blocking thread whenever it has work.
 pub(crate) struct Spool<P: Payload> {
     log: Log<P>,
@@ -58,6 +85,7 @@ pub(crate) struct Spool<P: Payload> {
     verified_at: Instant,
     /// The first record of the log at the start of the previous round.
     first_record: u64,
+    linger: Linger,
 }
 
 impl<P: Payload> Spool<P> {
@@ -75,6 +103,7 @@ impl<P: Payload> Spool<P> {
             read_retry_at: None,
             verified_at: Instant::now(),
             first_record: 0,
+            linger: Linger::default(),
         }
     }
 
@@ -103,8 +132,7 @@ impl<P: Payload> Spool<P> {
             tokio::select! {
                 biased;
                 _ = &mut finish => break,
-                () = self.endpoint.spool.notified() => {}
-                () = self.log.account.eviction_requested.notified() => {}
+                () = self.woken() => {}
                 () = sleep_until(until.unwrap_or_else(Instant::now)), if until.is_some() => {}
             }
         }
@@ -138,11 +166,16 @@ impl<P: Payload> Spool<P> {
     async fn work(self, phase: Phase) -> Result<Self, JoinError> {
         let subscriber = dispatcher::get_default(Clone::clone);
         let endpoint = self.endpoint.clone();
-        let mut work =
-            spawn_blocking(move || dispatcher::with_default(&subscriber, || self.work_blocking(phase)));
+        let round = Arc::new(CurrentRound::new());
+        let mut work = spawn_blocking({
+            let round = round.clone();
+            move || dispatcher::with_default(&subscriber, || self.work_blocking(phase, &round))
+        });
 
-        if let Ok(spool) = timeout(SLOW_DISK, &mut work).await {
-            return spool;
+        while let Some(remaining) = round.time_until_slow() {
+            if let Ok(spool) = timeout(remaining, &mut work).await {
+                return spool;
+            }
         }
         endpoint.update_queue(|queue| queue.set_disk_slow(true));
         let spool = work.await;
@@ -150,20 +183,44 @@ impl<P: Payload> Spool<P> {
         spool
     }
 
-    fn work_blocking(mut self, phase: Phase) -> Self {
+    fn work_blocking(mut self, phase: Phase, round: &CurrentRound) -> Self {
         if !self.is_recovered && self.may_write(phase) {
             self.recover().unwrap_or_else(|error| self.record_write_error(&error));
         }
 
-        // A steady input always has another round, and must not look like a slow disk.
-        let started = std::time::Instant::now();
-        while self.is_recovered && self.run_round(phase) {
-            if phase == Phase::Running && started.elapsed() > SLOW_DISK / 4 {
-                self.endpoint.spool.notify_one();
+        while self.is_recovered {
+            let has_more = self.run_round(phase);
+
+            // The task clears the mark of a slow disk, and notices a stop.
+            let must_return = round.end() >= SLOW_DISK || !self.endpoint.is_open();
+            if phase == Phase::Running && must_return {
+                if has_more {
+                    self.endpoint.spool.notify_one();
+                }
                 break;
             }
+
+            if !has_more {
+                let Some(until) = self.linger.deadline().filter(|_| phase == Phase::Running) else { break };
+                block_until(self.woken(), self.next_deadline().map_or(until, |due| due.min(until)));
+            }
+            round.begin();
         }
+
+        self.linger.end();
         self
+    }
+
+    /// Completes when the queue or the disk budget may have new work.
+    fn woken(&self) -> impl Future<Output = ()> + Send + use<'_, P> {
+        let (queue, budget) = (&self.endpoint.spool, &self.log.account.eviction_requested);
+        async move {
+            tokio::select! {
+                biased;
+                () = queue.notified() => {}
+                () = budget.notified() => {}
+            }
+        }
     }
 
     fn recover(&mut self) -> io::Result<()> {
@@ -234,6 +291,10 @@ impl<P: Payload> Spool<P> {
         // Without an error, a write is postponed only if segments were deleted or truncated.
         let is_postponed = written.is_ok() && !has_written && !writes.is_empty();
 
+        if has_written && writes.iter().any(|write| write.payload.awaits_write()) {
+            self.linger.record_push(now);
+        }
+
         let read = self.log.read(read_bytes, &mut losses);
         let reread = self.log.reread(&parked, &mut losses);
         let has_read = !read.is_empty() || !reread.is_empty();
@@ -257,7 +318,13 @@ impl<P: Payload> Spool<P> {
         self.saved_at = if may_save { Instant::now() } else { self.saved_at };
         self.update_usage();
         self.record_result(written.and(saved).map(|()| has_written || must_save));
-        has_written || has_read || is_postponed || must_rewrite
+
+        // A thread that lingers runs another round anyway, when the next write is due.
+        let can_wait = phase == Phase::Running
+            && self.linger.deadline().is_some()
+            && !self.log.is_behind()
+            && self.endpoint.with_queue(|queue| queue.acknowledged.is_empty());
+        has_written && !can_wait || has_read || is_postponed || must_rewrite
     }
 
     /// Returns whether the log has writes that must survive a power loss.

@@ -60,9 +60,12 @@ fn split_part(
         later_limits,
         out: Vec::new(),
         items: 0,
+        remaining_items: part.items,
+        item_bytes: part.bytes.len().div_ceil(part.items),
         frames: Vec::new(),
         pieces: vec![],
     };
+    splitter.reserve_piece();
     splitter.copy_children(&part.bytes, 0);
     splitter.start_next_piece();
     let piece = |(bytes, items): (Vec<u8>, usize)| Part { bytes: bytes.into(), items, ..part.clone() };
@@ -86,12 +89,23 @@ struct Splitter<'a> {
     later_limits: (usize, usize),
     out: Vec<u8>,
     items: usize,
+    /// The items of the part that are not in a finished piece.
+    remaining_items: usize,
+    /// The average size of an item, with its share of the enclosing messages.
+    item_bytes: usize,
     /// The stack of enclosing messages.
     frames: Vec<Frame<'a>>,
     pieces: Vec<(Vec<u8>, usize)>,
 }
 
 impl<'a> Splitter<'a> {
+    /// Allocates the expected size of the current piece and a margin, because growing would copy it.
+    fn reserve_piece(&mut self) {
+        let (max_items, max_bytes) = self.capacity;
+        let expected = (self.remaining_items.min(max_items) * self.item_bytes).min(max_bytes);
+        self.out.reserve(expected + expected / 16);
+    }
+
     /// Copies the children of a message at nesting level `depth`.
     fn copy_children(&mut self, content: &'a [u8], depth: usize) {
         let mut rest = Reader::new(content);
@@ -157,10 +171,12 @@ impl<'a> Splitter<'a> {
         }
         frames[..filled].iter().rev().for_each(|frame| frame.open.close(&mut self.out));
         let piece = (take(&mut self.out), take(&mut self.items));
+        self.remaining_items = self.remaining_items.saturating_sub(piece.1);
         if piece.1 > 0 {
             self.pieces.push(piece);
         }
         self.capacity = self.later_limits;
+        self.reserve_piece();
         for (depth, frame) in frames.into_iter().enumerate() {
             self.open(frame.number, frame.content, depth + 1);
         }

@@ -196,7 +196,11 @@ impl<P: Push> PushState<P> {
         // In this order, a queue that becomes full in between is not taken for one of several.
         let next = self.downstream();
         let is_any_full = !next.all_have_capacity(kind);
-        self.check_capacity(kind)?;
+        if is_any_full {
+            self.check_capacity(kind)?;
+        } else {
+            self.admit(Capacity::Available)?;
+        }
 
         let has_full_queue = is_any_full && !next.all_have_capacity(kind);
         let policy = AckPolicy { has_full_queue, reports_rejections: P::REPORTS_REJECTIONS };
@@ -225,8 +229,8 @@ impl<P: Push> PushState<P> {
         })
     }
 
-    /// Runs `process`, on a blocking thread if the body is large. `size` is the number of bytes that may have
-    /// to be processed after decompression.
+    /// Runs `process`, on a blocking thread if the body is large. `size` is that of the body, or more if the
+    /// format takes unusually long to process.
     ///
     /// # Errors
     /// Returns the error of `process`, or a downstream error if it panics.

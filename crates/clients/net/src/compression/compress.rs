@@ -42,7 +42,11 @@ impl BodyEncoding {
                 out.truncate(start + len);
             }
             Self::Http(Encoding::Zstd) => {
-                zstd::stream::copy_encode(body, out, level.unwrap_or(DEFAULT_LEVEL))?;
+                out.reserve(zstd::zstd_safe::compress_bound(body.len()));
+                let mut end = io::Cursor::new(out);
+                end.set_position(start as u64);
+                zstd::bulk::Compressor::new(level.unwrap_or(DEFAULT_LEVEL))?
+                    .compress_to_buffer(body, &mut end)?;
             }
             Self::Snappy => snap::write::FrameEncoder::new(out).write_all(body)?,
             Self::SnappyBlock => out.extend(snap::raw::Encoder::new().compress_vec(body)?),

@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use http::{HeaderMap, header};
 use memory::{Exhausted, Reservation};
 
-use super::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER};
+use super::{DecodeError, Decoder, Encoding, OUTPUT_BUFFER, OneShotInflater};
 
 /// The stream identifier of Snappy's framing format
 /// (<https://github.com/google/snappy/blob/main/framing_format.txt>). The block format starts with a length
@@ -16,6 +16,9 @@ const SNAPPY_FRAME_MAGIC: &[u8] = b"\xff\x06\x00\x00sNaPpY";
 /// The maximum number of LZ4 frames. Clients send one, and the decoder may zero 4 MiB for each frame, however
 /// short it is.
 const MAX_FRAMES: usize = 100;
+/// A gzip body that declares a larger expansion is streamed, so that a false trailer commits little memory.
+/// Telemetry expands 5 to 30 times.
+const MAX_ONE_SHOT_RATIO: usize = 64;
 
 /// A content encoding of pushed bodies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,6 +89,7 @@ impl BodyEncoding {
                 return Err(DecompressError::TooLarge(max_size));
             }
             Self::Http(Encoding::Identity) => return Ok(body.into()),
+            Self::Http(Encoding::Gzip) if inflate_one_shot(body, &mut output) => {}
             Self::Http(encoding) => inflate(body, encoding, &mut output)?,
             Self::Snappy if body.starts_with(SNAPPY_FRAME_MAGIC) => {
                 output.read_from("snappy", snap::read::FrameDecoder::new(body))?;
@@ -128,6 +132,22 @@ impl Output<'_> {
             }
         }
     }
+}
+
+/// Inflates a gzip body into a buffer of its declared size. Returns false, and leaves `output` empty, if the
+/// body must be streamed.
+fn inflate_one_shot(body: &[u8], output: &mut Output<'_>) -> bool {
+    let Some(len) = OneShotInflater::declared_len(body) else { return false };
+    if len / MAX_ONE_SHOT_RATIO > body.len() || output.reserve(len).is_err() {
+        return false;
+    }
+
+    output.bytes.resize(len, 0);
+    let is_inflated = OneShotInflater::default().inflate(body, &mut output.bytes).is_some();
+    if !is_inflated {
+        output.bytes.clear();
+    }
+    is_inflated
 }
 
 fn inflate(body: &[u8], encoding: Encoding, output: &mut Output<'_>) -> Result<(), DecompressError> {

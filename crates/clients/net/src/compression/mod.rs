@@ -7,6 +7,7 @@ mod compress;
 mod decompress;
 mod deflate;
 mod gzip;
+mod one_shot;
 mod zstd;
 
 use std::fmt;
@@ -16,6 +17,7 @@ use http::{HeaderMap, header};
 pub use decompress::{BodyEncoding, DecompressError};
 use deflate::Inflate;
 use gzip::Gunzip;
+pub use one_shot::OneShotInflater;
 use zstd::Unzstd;
 
 /// The recommended output buffer size. Each decoding step copies 32 KiB of history, so the buffer is large

@@ -22,6 +22,7 @@ use super::config::HttpServerConfig;
 use super::listen::canonical;
 use super::metrics::{AbortReason, ServerMetrics, method_label};
 use super::protocols::Http2ServerConfig;
+use super::repoll::Repolling;
 use super::running::Phase;
 use super::socket::NO_ADDRESS;
 use super::timeout_stream::{Activity, TimeoutStream, Timeouts};
@@ -238,7 +239,7 @@ impl Connection {
         let connection = builder.serve_connection(io, service);
         tokio::pin!(connection);
         let finished = tokio::select! {
-            outcome = connection.as_mut() => Some(outcome),
+            outcome = Repolling::new(connection.as_mut()) => Some(outcome),
             _ = phases.wait_for(|phase| *phase != initial_phase) => None,
             () = tokio::time::sleep(settings.max_age), if !settings.max_age.is_zero() => None,
         };

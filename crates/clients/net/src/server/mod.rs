@@ -14,6 +14,7 @@ mod listen;
 mod metrics;
 mod protocols;
 mod reply;
+mod repoll;
 mod running;
 mod socket;
 mod suites;

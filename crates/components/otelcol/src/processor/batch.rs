@@ -18,6 +18,10 @@ use crate::{Consumer, Exports, Output, flush};
 
 /// All pending batches are sent when their total size exceeds the memory limit divided by this.
 const PENDING_DIVISOR: usize = 16;
+/// How often pending batches are checked.
+const TICK: Duration = Duration::from_millis(50);
+/// The longest interval without pending batches. It bounds how late their total size is checked.
+const MAX_IDLE_TICK: Duration = Duration::from_millis(200);
 
 /// Histogram buckets, as in the OpenTelemetry Collector (`processor/batchprocessor/metadata.yaml`).
 const BYTE_BUCKETS: &[f64] = &[
@@ -187,7 +191,8 @@ impl Transform for Batch {
 
 impl Buffering<Otlp> for Batch {
     fn tick(&self) -> Option<Duration> {
-        Some(Duration::from_millis(50))
+        // A batch that opens during the wait is not due before `timeout` has passed.
+        Some(if self.has_buffered_data() { TICK } else { self.timeout.clamp(TICK, MAX_IDLE_TICK) })
     }
 
     fn release(&self, flush: Flush, next: &Fanout<Otlp>) {

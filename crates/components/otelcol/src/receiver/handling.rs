@@ -299,8 +299,7 @@ impl TransportOptions {
         let (max, algorithms) = (self.max_bytes, self.algorithms);
         let ack_timeout = net::grpc::timeout(&parts.headers).map_or(ACK_TIMEOUT, |timeout| timeout / 10 * 9);
         let key = request_key(kind, &origin, &body);
-        let size =
-            if parts.headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
+        let size = body.len();
         let (Decoded { telemetry, skipped }, working) = push_state
             .process(body, size, move |_, body| {
                 let mut working = WorkingMemory::new(body.len());

@@ -245,14 +245,14 @@ impl Ledger {
     /// Returns the size that a quota can reach without taking from the fair share of another.
     pub fn quota_share(&self, quota: u64, metric: UsageMetric) -> u64 {
         let others = self.quotas.iter().filter(|(id, _)| **id != quota).map(|(_, other)| metric(other.total));
-        fair_share(self.capacity(), others.collect()).min(self.quota_max(quota))
+        fair_share(self.capacity(), others).min(self.quota_max(quota))
     }
 
     /// The same for a log within its quota.
     pub fn log_share(&self, key: LogKey, metric: UsageMetric) -> u64 {
         let logs = self.quotas.get(&key.quota).into_iter().flat_map(|quota| &quota.logs);
         let others = logs.filter(|(id, _)| **id != key.log).map(|(_, other)| metric(other.usage()));
-        fair_share(self.quota_share(key.quota, metric), others.collect())
+        fair_share(self.quota_share(key.quota, metric), others)
     }
 
     pub fn guaranteed_bytes(&self, key: LogKey) -> u64 {
@@ -446,7 +446,9 @@ fn is_nearly_full(bytes: u64, capacity: u64) -> bool {
 
 /// Returns the max-min fair share of `capacity` for a member with unlimited demand, given the demands of the
 /// `others`.
-fn fair_share(mut capacity: u64, mut others: Vec<u64>) -> u64 {
+fn fair_share(mut capacity: u64, others: impl IntoIterator<Item = u64>) -> u64 {
+    // Most members have no data, which then saves the allocation.
+    let mut others = Vec::from_iter(others.into_iter().filter(|demand| *demand > 0));
     others.sort_unstable();
     let mut members = others.len() as u64 + 1;
     for demand in others {

@@ -126,9 +126,9 @@ impl<C: Codec> Writer<C> {
     pub fn encode<'a>(
         &mut self,
         first: u64,
-        payloads: impl Iterator<Item = &'a C::Payload>,
+        payloads: impl Iterator<Item = &'a C::Payload> + Clone,
     ) -> (Vec<u8>, u64) {
-        let mut records = Records::default();
+        let mut records = Records(Vec::with_capacity(payloads.clone().map(Payload::bytes).sum()));
         let mut protected_bytes = 0;
 
         for (record, payload) in (first..).zip(payloads) {

@@ -16,7 +16,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::{Response, StatusCode, header};
 use http_body::Body;
-use net::{Decoder, Encoding};
+use net::{Decoder, Encoding, OneShotInflater};
 use tokio::time::{Instant, timeout_at};
 
 pub use error::{FailureKind, ScrapeError};
@@ -30,7 +30,7 @@ use crate::series::{SampleCounts, ScrapeOutput, SeriesError, Session, TargetSeri
 use crate::settings::{Format, ScrapeProtocol};
 use body::TimedBody;
 use negotiation::check_content_type;
-use one_shot::{CompressedBody, OneShotInflater};
+use one_shot::CompressedBody;
 use pool::{Inflaters, OUTPUT_BUFFER_SIZE, WorkBuffers};
 
 /// A compressed body may be this much longer than its content: headers, checksums, incompressible data.
@@ -253,8 +253,7 @@ impl ResponseReader<'_> {
             next_data = body.next_chunk().await?;
         }
 
-        if next_data.is_none()
-            && self.inflate_one_shot(&compressed, one_shot.get_or_insert_with(OneShotInflater::new)).await?
+        if next_data.is_none() && self.inflate_one_shot(&compressed, one_shot.get_or_insert_default()).await?
         {
             return Ok(());
         }

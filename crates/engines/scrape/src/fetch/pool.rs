@@ -3,10 +3,9 @@
 
 use std::sync::LazyLock;
 
-use net::Decoder;
+use net::{Decoder, OneShotInflater};
 use parking_lot::Mutex;
 
-use super::one_shot::OneShotInflater;
 use crate::series::Scratch;
 
 /// The size of an output buffer. Most bodies fit in one step, which matters because each further step copies
