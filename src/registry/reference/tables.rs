@@ -4,20 +4,19 @@ use std::fmt::Write as _;
 
 use syntax::{Effect, Field, FieldKind, Schema};
 
-/// Returns the table of a block's arguments, or `None` if it has none.
-pub(super) fn arguments(schema: &Schema) -> Option<String> {
-    let mut rows = String::new();
-    for field in attributes(schema) {
-        let required = if field.required { "yes" } else { "no" };
-        let (default, description) = (default(field), description(field));
-        let _ = writeln!(
-            rows,
-            "| `{}` | {} | {default} | {required} | {description} |",
-            field.name, field.type_name
-        );
-    }
-    (!rows.is_empty())
-        .then(|| format!("| Name | Type | Default | Required | Description |\n|---|---|---|---|---|\n{rows}"))
+use super::repeats::{Layout, Row};
+
+pub(super) const ARGUMENTS: Layout =
+    Layout { items: "arguments", columns: &["Name", "Type", "Default", "Description"] };
+
+/// Returns the rows for a block's arguments.
+pub(super) fn arguments(schema: &Schema) -> Vec<Row> {
+    let row = |field: &Field| {
+        let default = if field.required { "**required**".to_owned() } else { default(field) };
+        let cells = vec![field.type_name.clone(), default, description(field)];
+        Row { name: field.name.clone(), link: None, cells, is_pinned: field.required }
+    };
+    attributes(schema).map(row).collect()
 }
 
 /// Returns the table of a component's exports, or `None` if it has none.
