@@ -39,12 +39,6 @@ pub fn frame_header(payload: Payload, length: usize) -> [u8; HEADER_SIZE] {
     header
 }
 
-/// Returns the size of the frame that starts with these bytes, once they include its header.
-pub(crate) fn framed_len(start: &[u8]) -> Option<usize> {
-    let [_, length @ ..] = *start.first_chunk::<HEADER_SIZE>()?;
-    HEADER_SIZE.checked_add(u32::from_be_bytes(length) as usize)
-}
-
 /// Returns the body for an uncompressed message.
 pub fn frame(message: &[u8]) -> Bytes {
     [&frame_header(Payload::Uncompressed, message.len()), message].concat().into()
@@ -116,7 +110,6 @@ mod tests {
     fn frames_have_flag_and_length() {
         assert_eq!(frame(&[7]), [0, 0, 0, 0, 1, 7][..]);
         assert_eq!(frame_header(Payload::Compressed, 258), [1, 0, 0, 1, 2]);
-        assert_eq!((framed_len(&[1, 0, 0, 1, 2]), framed_len(&[1, 0])), (Some(263), None));
         assert_eq!(uncompressed_message(&frame(&[7])).unwrap(), [7][..]);
     }
 

@@ -248,6 +248,26 @@ mod tests {
     }
 
     #[test]
+    fn gzip_trailer_cannot_reserve_much_or_lift_the_limit() {
+        let gzip = BodyEncoding::Http(Encoding::Gzip);
+        let mut member = Vec::new();
+        gzip.compress(b"hello", None, &mut member).unwrap();
+
+        for declared in [1_u32, 1 << 10, 16 << 20, u32::MAX] {
+            let body = [&member[..member.len() - 4], &declared.to_le_bytes()[..]].concat();
+            let mut reservation = memory::budget().empty_reservation();
+            assert!(gzip.decompress_reserving(&body, 32 << 20, &mut reservation).is_err(), "{declared}");
+            assert!(reservation.bytes() <= 2 << 10, "{declared}: {}", reservation.bytes());
+        }
+
+        assert!(matches!(gzip.decompress(&member, 4), Err(DecompressError::TooLarge(4))));
+        // The trailer declares only the size of the last member.
+        let members = member.repeat(2);
+        assert_eq!(*gzip.decompress(&members, 10).unwrap(), *b"hellohello");
+        assert!(matches!(gzip.decompress(&members, 9), Err(DecompressError::TooLarge(9))));
+    }
+
+    #[test]
     fn limit_applies_to_all_lz4_frames() {
         let empty = lz4_flex::frame::FrameEncoder::new(Vec::new()).finish().unwrap();
         let body = [LZ4_SAMPLE, &empty, LZ4_SAMPLE].concat();

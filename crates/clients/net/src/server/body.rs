@@ -17,7 +17,6 @@ use tokio::time::{Instant, timeout_at};
 
 use super::TrackedBody;
 use crate::error::format_chain;
-use crate::grpc;
 
 /// An incoming request body.
 pub struct RequestBody {
@@ -60,9 +59,6 @@ impl Body for RequestBody {
 #[derive(Clone)]
 pub struct MemoryBudget(Arc<Semaphore>);
 
-/// The buffer of a body with a declared length grows to this multiple of the data that has arrived. Most
-/// bodies then need one allocation, and a false length still reserves little.
-const GROWTH_FACTOR: usize = 8;
 /// The number of bytes per permit, chosen so that permit counts fit in 32 bits.
 const BYTES_PER_PERMIT: usize = 1 << 10;
 
@@ -151,8 +147,7 @@ impl RequestBody {
         }
 
         let deadline = body.deadline;
-        let is_call = grpc::is_call(&parts.headers);
-        let read = timeout_at(deadline, collect(&mut body, limit, declared, is_call, memory)).await;
+        let read = timeout_at(deadline, collect(&mut body, limit, declared, memory)).await;
         Ok((parts, read.unwrap_or(Err(ReadError::Timeout))?))
     }
 }
@@ -165,7 +160,6 @@ async fn collect(
     body: &mut RequestBody,
     limit: usize,
     declared_length: Option<usize>,
-    is_call: bool,
     memory: &MemoryBudget,
 ) -> Result<BufferedBody, ReadError> {
     let mut permits = Vec::new();
@@ -180,20 +174,14 @@ async fn collect(
         if len > limit {
             return Err(ReadError::TooLarge { limit });
         }
-        // The buffer grows ahead of the data, but the server's budget counts only the received bytes.
+        // The buffer doubles as it grows, but only the received bytes are charged.
         permits.push(memory.try_reserve(data.len()).ok_or(ReadError::Busy)?);
         if first_frame.is_empty() && buffer.is_empty() {
             reservation.resize(data.len())?;
             first_frame = data; // most bodies are one frame and need no copy
         } else {
-            if len > buffer.capacity() {
-                // gRPC clients declare the length only in the body.
-                let start = if buffer.is_empty() { &first_frame[..] } else { &buffer[..] };
-                let expected = declared_length.or(grpc::framed_len(start).filter(|_| is_call)).unwrap_or(0);
-                let ahead = expected.min(limit).min(len.saturating_mul(GROWTH_FACTOR));
-                let additional = len.max(ahead) - buffer.len();
-                reservation.grow_buffer(&mut buffer, additional, declared_length.unwrap_or(limit))?;
-            }
+            let additional = len - buffer.len();
+            reservation.grow_buffer(&mut buffer, additional, declared_length.unwrap_or(limit))?;
             buffer.extend_from_slice(&std::mem::take(&mut first_frame));
             buffer.extend_from_slice(&data);
         }
