@@ -229,8 +229,8 @@ impl<P: Push> PushState<P> {
         })
     }
 
-    /// Runs `process`, on a blocking thread if the body is large. `size` is that of the body, or more if the
-    /// format takes unusually long to process.
+    /// Runs `process`, on a blocking thread if the body is large. `size` is that of the body, or more if its
+    /// format or compression makes it slow to process.
     ///
     /// # Errors
     /// Returns the error of `process`, or a downstream error if it panics.

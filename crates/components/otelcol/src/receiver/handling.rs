@@ -27,6 +27,8 @@ use crate::server::{COMPRESSION_ALGORITHMS, GrpcServer, HttpServer};
 /// Headers that may differ between retries of a request.
 const PER_ATTEMPT_HEADERS: [&str; 5] =
     ["baggage", "grpc-timeout", "traceparent", "tracestate", "x-request-id"];
+/// The assumed ratio of a decompressed body to the compressed one.
+const TYPICAL_EXPANSION: usize = 8;
 
 /// The error message for a signal without consumers. As in Alloy, such requests are rejected.
 pub(super) fn no_output_message(kind: Kind) -> String {
@@ -299,7 +301,7 @@ impl TransportOptions {
         let (max, algorithms) = (self.max_bytes, self.algorithms);
         let ack_timeout = net::grpc::timeout(&parts.headers).map_or(ACK_TIMEOUT, |timeout| timeout / 10 * 9);
         let key = request_key(kind, &origin, &body);
-        let size = body.len();
+        let size = processing_size(&parts.headers, body.len());
         let (Decoded { telemetry, skipped }, working) = push_state
             .process(body, size, move |_, body| {
                 let mut working = WorkingMemory::new(body.len());
@@ -390,10 +392,40 @@ fn decompress(
     })
 }
 
+/// Returns the size that decides whether a body is processed on a blocking thread. Protobuf takes little time
+/// even after decompression, whereas a few MiB of JSON would delay other tasks.
+fn processing_size(headers: &HeaderMap, len: usize) -> usize {
+    let is_protobuf =
+        headers.get(header::CONTENT_TYPE).is_some_and(|value| value == "application/x-protobuf");
+
+    if headers.contains_key(header::CONTENT_ENCODING) && !is_protobuf { len * TYPICAL_EXPANSION } else { len }
+}
+
 /// Equal bodies of different signals or tenants are distinct requests.
 fn request_key(kind: Kind, origin: &Origin, body: &[u8]) -> RequestKey {
     let headers: Vec<_> =
         origin.headers.iter().filter(|(name, _)| !PER_ATTEMPT_HEADERS.contains(&&**name)).collect();
 
     RequestKey::new((kind, headers, &origin.attributes), body)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compressed_json_counts_as_its_expected_content() {
+        let size = |content_type: &'static str, is_compressed: bool| {
+            let mut headers = HeaderMap::new();
+            headers.insert(header::CONTENT_TYPE, http::HeaderValue::from_static(content_type));
+            if is_compressed {
+                headers.insert(header::CONTENT_ENCODING, http::HeaderValue::from_static("gzip"));
+            }
+            processing_size(&headers, 100)
+        };
+
+        assert_eq!(size("application/json", true), 800);
+        assert_eq!(size("application/json", false), 100);
+        assert_eq!(size("application/x-protobuf", true), 100);
+    }
 }
