@@ -92,6 +92,25 @@ mod tests {
     use super::*;
 
     #[test]
+    fn large_resource_is_rejected_only_if_many_items_repeat_it() {
+        let request = |spans_of_large: usize, spans_of_small: usize| {
+            let group = |value: &str, spans: usize| {
+                serde_json::json!({
+                    "resource": {"attributes": [{"key": "k", "value": {"stringValue": value}}]},
+                    "scopeSpans": [{"spans": vec![serde_json::json!({"name": "s"}); spans]}],
+                })
+            };
+            let groups = [group("x", spans_of_small), group(&"x".repeat(32 << 10), spans_of_large)];
+            let json = serde_json::json!({"resourceSpans": groups}).to_string();
+            let bytes = otlp::from_json(Kind::Traces, json.as_bytes()).unwrap();
+            Telemetry::validate(Kind::Traces, bytes.into()).unwrap()
+        };
+
+        assert!(check(&request(1, 4000)).is_ok());
+        assert!(check(&request(4000, 1)).is_err());
+    }
+
+    #[test]
     fn limit_is_at_most_half_of_the_memory_limit() {
         assert_eq!(limit_within(&memory::Budget::new(256 << 20), 4 << 20), 128 << 20);
     }

@@ -48,6 +48,25 @@ async fn sender_waits_neither_for_the_receiver_nor_for_a_request_to_fill() {
     assert_eq!(receiver.received().len(), 1);
 }
 
+/// The spool waits on its thread only in a runtime with several threads.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn steady_pushes_are_written_at_once_and_survive_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let (delivery, _) = start(with_disk(directory.path(), |_| {}), &unavailable_receiver());
+
+    let target = Target::new(1, 10);
+    let mut waited = Duration::ZERO;
+    for number in 0..50 {
+        waited += push(&delivery, target.batch(number)).await;
+    }
+    assert!(waited < 10 * SECOND, "each lost wake-up takes half a second: {waited:?}");
+    delivery.shutdown(Duration::ZERO).await;
+
+    let receiver = MockReceiver::default();
+    let (_delivery, _) = start(with_disk(directory.path(), |_| {}), &receiver);
+    receiver.wait_for_samples(500).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn without_a_disk_a_sender_waits_only_for_the_receiver() {
     let receiver = MockReceiver::default();
