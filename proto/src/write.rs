@@ -78,8 +78,6 @@ pub fn message<T>(field: u32, out: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>
 /// A message whose length is not known yet.
 #[derive(Clone, Copy, Debug)]
 pub struct OpenMessage {
-    /// The offset of the field's tag.
-    field_at: usize,
     /// The offset of the length. `width` bytes are reserved for it.
     length_at: usize,
     width: usize,
@@ -89,11 +87,10 @@ impl OpenMessage {
     /// Begins a message and reserves an estimated `width` bytes for its length.
     #[inline]
     pub fn new(field: u32, width: usize, out: &mut Vec<u8>) -> Self {
-        let field_offset = out.len();
         varint(u64::from(field) << 3 | BYTES, out);
         let length_offset = out.len();
         out.resize(length_offset + width, 0);
-        Self { field_at: field_offset, length_at: length_offset, width }
+        Self { length_at: length_offset, width }
     }
 
     /// Returns the offset of the message's content.
@@ -126,11 +123,6 @@ impl OpenMessage {
             *byte = length as u8 & 0x7f | if index + 1 < width { 0x80 } else { 0 };
             length >>= 7;
         }
-    }
-
-    /// Removes the message and its content.
-    pub fn remove(self, out: &mut Vec<u8>) {
-        out.truncate(self.field_at);
     }
 }
 
