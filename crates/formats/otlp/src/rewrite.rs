@@ -1,5 +1,6 @@
 //! Edits telemetry in a single pass. Unchanged bytes are copied verbatim, and an unchanged part is not copied.
 
+use bytes::Bytes;
 use proto::wire::Reader;
 use proto::write::{self, OpenMessage, varint_len};
 
@@ -8,13 +9,11 @@ use crate::entry::{Entry, Level};
 use crate::message::Message;
 use crate::patch::{Field, Patch};
 use crate::schema;
+use crate::seek::split_field;
 use crate::telemetry::{Kind, Part, Telemetry};
-use crate::value::length_delimited_fields;
 use crate::views::{DataPoint, MetricKind, Points};
-use crate::walk::Group;
+use crate::walk::{CHILDREN, Group, HEADER, RESOURCES, SCHEMA_URL};
 
-/// The field of a group that holds its scopes or its items.
-const CHILDREN: u32 = 2;
 /// The field of a metric's data that holds its points.
 const POINTS: u32 = 1;
 /// The output has space for one new attribute per item, because growing would copy the whole buffer.
@@ -47,9 +46,12 @@ impl Telemetry {
 
 fn rewrite(kind: Kind, level: Level, part: Part, edit: &mut Edit<'_>) -> Part {
     let mut pass = RewritePass::new(kind, level, &part, edit);
-    for resource in Field::all(Reader::new(&part.bytes)) {
-        pass.rewrite_group(resource, 0);
+    let resources = Field::all(Reader::new(&part.bytes)).filter(|field| field.number == RESOURCES);
+    if !rewrite_all(resources, |resource| pass.rewrite_group(resource, 0)) {
+        // Unknown fields would otherwise remain as a request without data.
+        return Part { bytes: Bytes::new(), items: 0, ..part };
     }
+
     let items = part.items.saturating_sub(pass.removed_items);
     match pass.patch.finish() {
         Some(bytes) => Part { bytes: bytes.into(), items, ..part },
@@ -102,7 +104,7 @@ impl<'a, 'e, 'f> RewritePass<'a, 'e, 'f> {
             return true;
         }
         let request = schema::request(self.entry.kind);
-        let schema = schema::nested(request, 1)
+        let schema = schema::nested(request, RESOURCES)
             .and_then(|group| if depth == 0 { Some(group) } else { schema::nested(group, CHILDREN) });
         self.removed_items +=
             schema.and_then(|schema| check::check(content, schema).ok()).unwrap_or(0) as usize;
@@ -190,16 +192,16 @@ fn metric_data(metric: Reader<'_>) -> Option<(MetricKind, Field<'_>)> {
     Field::all(metric).filter_map(|field| Some((MetricKind::from_field_number(field.number)?, field))).last()
 }
 
-/// Writes a group with a new resource or scope, and with the children in `content`.
+/// Writes a group with a new resource or scope, and with the other fields in `content`.
 fn write_group(number: u32, header: &Message<'_>, content: &[u8], out: &mut Vec<u8>) {
     let expected_len = content.len() + header.encoded_len() - header.content().len().min(content.len());
     let open = OpenMessage::new(number, varint_len(expected_len as u64), out);
-    header.write_field(1, out);
-    copy_fields(CHILDREN, content, out);
+    header.write_field(HEADER, out);
+    copy_fields(|other| other != HEADER && other != SCHEMA_URL, content, out);
 
     let schema_url = header.schema_url();
     if !schema_url.is_empty() {
-        write::bytes(3, schema_url.as_bytes(), out);
+        write::bytes(SCHEMA_URL, schema_url.as_bytes(), out);
     }
     open.close(out);
 }
@@ -210,15 +212,18 @@ fn write_metric(entry: &Entry<'_>, content: &[u8], out: &mut Vec<u8>) {
     entry.metric.write(out);
     if let Some((_, data)) = metric_data(Reader::new(content)) {
         let open = OpenMessage::new(data.number, varint_len(data.bytes().len() as u64), out);
-        copy_fields(POINTS, data.bytes(), out);
+        copy_fields(|number| number == POINTS, data.bytes(), out);
         entry.data.write(out);
         open.close(out);
     }
     open.close(out);
 }
 
-fn copy_fields(number: u32, content: &[u8], out: &mut Vec<u8>) {
-    for (_, payload) in length_delimited_fields(Reader::new(content)).filter(|(other, _)| *other == number) {
-        write::bytes(number, payload, out);
+fn copy_fields(is_selected: impl Fn(u32) -> bool, mut rest: &[u8], out: &mut Vec<u8>) {
+    while let Some((number, _, after)) = split_field(rest) {
+        if is_selected(number) {
+            out.extend_from_slice(&rest[..rest.len() - after.len()]);
+        }
+        rest = after;
     }
 }

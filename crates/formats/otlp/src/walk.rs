@@ -7,6 +7,15 @@ use crate::telemetry::{Part, Telemetry};
 use crate::value::{length_delimited_fields, text};
 use crate::views::{LogRecord, Metric, Resource, Scope, Span};
 
+/// The field of a request that holds its resource groups.
+pub(crate) const RESOURCES: u32 = 1;
+/// The field of a group that holds its resource or its scope.
+pub(crate) const HEADER: u32 = 1;
+/// The field of a group that holds its scopes or its items.
+pub(crate) const CHILDREN: u32 = 2;
+/// The field of a group that holds its schema URL.
+pub(crate) const SCHEMA_URL: u32 = 3;
+
 /// A resource or a scope, with its children.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Group<'a> {
@@ -22,8 +31,8 @@ impl<'a> Group<'a> {
         let mut group = Self { header: &[], schema_url: &[], content };
         for (number, field) in length_delimited_fields(Reader::new(content)) {
             match number {
-                1 => group.header = field,
-                3 => group.schema_url = field,
+                HEADER => group.header = field,
+                SCHEMA_URL => group.schema_url = field,
                 _ => {}
             }
         }
@@ -42,7 +51,7 @@ impl<'a> Group<'a> {
 
     pub(crate) fn children(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         length_delimited_fields(Reader::new(self.content))
-            .filter(|(number, _)| *number == 2)
+            .filter(|(number, _)| *number == CHILDREN)
             .map(|(_, content)| content)
     }
 }
@@ -107,6 +116,7 @@ impl Part {
     /// Iterates over the resources.
     pub fn resources(&self) -> impl Iterator<Item = ResourceGroup<'_>> {
         length_delimited_fields(Reader::new(&self.bytes))
+            .filter(|(number, _)| *number == RESOURCES)
             .map(|(_, content)| ResourceGroup(Group::read(content)))
     }
 }

@@ -312,6 +312,45 @@ fn item_edit_can_modify_resource_and_scope() {
     assert_eq!(decode_with_prost(Kind::Logs, &concat_parts(&edited)).0, 1);
 }
 
+/// Builds a request with one log record, and with unknown fields in the request and in both groups.
+fn logs_with_unknown_fields() -> Bytes {
+    let mut content = Vec::new();
+    for number in [2, 2, 1] {
+        let child = std::mem::take(&mut content);
+        proto::write::bytes(number, &child, &mut content);
+        proto::write::number(98, 7, &mut content);
+        // The content resembles a resource group with one item.
+        proto::write::bytes(99, &[0x12, 2, 0x12, 0], &mut content);
+    }
+    content.into()
+}
+
+#[test]
+fn unknown_fields_are_not_items() {
+    let telemetry = Telemetry::validate(Kind::Logs, logs_with_unknown_fields()).unwrap();
+
+    assert_eq!((telemetry.log_records().count(), encoded_items(&telemetry).len()), (1, 1));
+    assert!(telemetry.rewrite(Level::Item, &mut |_| false).is_empty());
+}
+
+#[test]
+fn edited_groups_keep_their_unknown_fields() {
+    let telemetry = Telemetry::validate(Kind::Logs, logs_with_unknown_fields()).unwrap();
+    let mut unknown = Vec::new();
+    proto::write::number(98, 7, &mut unknown);
+    proto::write::bytes(99, &[0x12, 2, 0x12, 0], &mut unknown);
+
+    let edited = telemetry.rewrite(Level::Item, &mut |entry| {
+        entry.resource.attributes_mut().set("a", &Value::Int(1));
+        entry.scope.attributes_mut().set("b", &Value::Int(2));
+        true
+    });
+
+    let bytes = concat_parts(&edited);
+    assert_eq!(decode_with_prost(Kind::Logs, &bytes).0, 1);
+    assert!(bytes.ends_with(&unknown.repeat(3)));
+}
+
 #[test]
 fn parts_keep_their_origin() {
     let origin = otlp::Origin { peer: Some([127, 0, 0, 1].into()), ..otlp::Origin::default() };
