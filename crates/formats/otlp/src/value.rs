@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use go_compat::json::Encoder;
+use model::key_index::KeyIndex;
 use proto::wire::{self, Reader};
 use proto::write;
 
@@ -135,6 +136,27 @@ impl<'a> Value<'a> {
             Self::Map(pairs) => Value::Map(
                 pairs.iter().map(|(key, value)| (Cow::Borrowed(&**key), value.to_borrowed())).collect(),
             ),
+        }
+    }
+
+    /// Compares values deeply, including their types. Unlike `==`, this ignores the order of map keys.
+    #[must_use]
+    pub fn is_equivalent(&self, other: &Value<'_>) -> bool {
+        match (self, other) {
+            (Value::List(left), Value::List(right)) => {
+                left.len() == right.len()
+                    && left.iter().zip(right).all(|(left, right)| left.is_equivalent(right))
+            }
+            (Value::Map(left), Value::Map(right)) => {
+                let mut index = KeyIndex::default();
+                left.len() == right.len()
+                    && left.iter().all(|(key, value)| {
+                        index
+                            .position(right.as_slice(), key)
+                            .is_some_and(|at| value.is_equivalent(&right[at].1))
+                    })
+            }
+            _ => self == other,
         }
     }
 

@@ -67,7 +67,7 @@ impl Comparison {
                 (Bool(left), Bool(right)) => self.accepts_ordering(Some(left.cmp(right))),
                 (Bytes(left), Bytes(right)) => self.accepts_ordering(Some(left.cmp(right))),
                 (Empty, Empty) => self.accepts_ordering(Some(Ordering::Equal)),
-                (List(_), List(_)) | (Map(_), Map(_)) => self.accepts_equality(deep_equal(left, right)),
+                (List(_), List(_)) | (Map(_), Map(_)) => self.accepts_equality(left.is_equivalent(right)),
                 _ => self == Self::NotEqual,
             },
             (Time(left, _), Time(right, _)) => self.accepts_ordering(Some(left.cmp(right))),
@@ -77,24 +77,5 @@ impl Comparison {
             (Messages(left), Messages(right)) => self.accepts_equality(left == right),
             _ => self == Self::NotEqual,
         }
-    }
-}
-
-/// Compares values deeply, including their types. The order of map keys is ignored.
-pub(crate) fn deep_equal(left: &Value<'_>, right: &Value<'_>) -> bool {
-    match (left, right) {
-        (Value::List(left), Value::List(right)) => {
-            left.len() == right.len() && left.iter().zip(right).all(|(left, right)| deep_equal(left, right))
-        }
-        (Value::Map(left), Value::Map(right)) => {
-            left.len() == right.len()
-                && left.iter().all(|(key, value)| {
-                    right
-                        .iter()
-                        .find(|(other, _)| other == key)
-                        .is_some_and(|(_, other)| deep_equal(value, other))
-                })
-        }
-        _ => left == right,
     }
 }

@@ -265,7 +265,7 @@ fn compare(left: &Value<'_>, right: &Value<'_>) -> Option<Ordering> {
 }
 
 fn equals(left: &Value<'_>, right: &Value<'_>) -> bool {
-    compare(left, right).map_or_else(|| left == right, Ordering::is_eq)
+    compare(left, right).map_or_else(|| left.is_equivalent(right), Ordering::is_eq)
 }
 
 /// Returns `None` if the operator does not apply to the operands.

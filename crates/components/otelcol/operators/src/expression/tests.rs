@@ -19,6 +19,8 @@ fn results_match_those_of_expr() {
         ("{a: 1, 'b c': [{}], 404: nil, (body + '!'): 2,}", r#"{"404":null,"a":1,"b c":[{}],"warn!":2}"#),
         ("{warn: 13, error: 17}[body]", "13"),
         ("body in {warn: true} ? {a: 1, a: 2}.a : 0", "1"),
+        (r#"fromJSON('[{"a":1,"b":2}]') == fromJSON('[{"b":2,"a":1}]')"#, "true"),
+        ("{a: 1, b: 2} in [{a: 2, b: 1}, {a: 1}, {a: 1, c: 2}]", "false"),
         ("map([1], {{n: #}})", r#"[{"n":1}]"#),
         ("let a = len(body); let b = a * 2; a + b", "12"),
         ("let a = 1; map([10, 20], let b = # + a; b * 2)", "[22,42]"),
