@@ -429,7 +429,7 @@ mod tests {
     proptest! {
         #[test]
         fn edits_match_those_of_a_list(
-            edits in proptest::collection::vec((0..4, "[a-f]", 0_usize..3000), 0..30),
+            edits in proptest::collection::vec((0_u8..4, "[a-f]", 0_usize..3000), 0..30),
             existing in 0_usize..5,
             is_owned: bool,
         ) {

@@ -117,7 +117,47 @@ struct Key<'a>(#[serde(borrow)] Cow<'a, str>);
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
+
+    /// Generates JSON with escapes, repeated keys and numbers of any magnitude.
+    fn documents() -> impl Strategy<Value = String> {
+        const STRING: &str = r#""([abü]|\\n|\\u0061|\\ud83d\\ude00){0,2}""#;
+        const SCALAR: &str = r"null|true|false|-?[1-9][0-9]{0,24}(\.[0-9]{1,20})?(e-?[0-9]{1,2})?";
+
+        prop_oneof![STRING, SCALAR].prop_recursive(3, 64, 8, |inner| {
+            let pair = (STRING, inner.clone()).prop_map(|(key, value)| format!("{key}:{value}"));
+            prop_oneof![
+                proptest::collection::vec(inner, 0..8).prop_map(|values| format!("[{}]", values.join(","))),
+                proptest::collection::vec(pair, 0..8).prop_map(|pairs| format!("{{{}}}", pairs.join(","))),
+            ]
+        })
+    }
+
+    fn from_tree(tree: serde_json::Value) -> Value<'static> {
+        match tree {
+            serde_json::Value::Null => Value::Empty,
+            serde_json::Value::Bool(flag) => Value::Bool(flag),
+            serde_json::Value::Number(number) => Value::Double(number.as_f64().unwrap()),
+            serde_json::Value::String(text) => Value::from(text),
+            serde_json::Value::Array(values) => Value::List(values.into_iter().map(from_tree).collect()),
+            serde_json::Value::Object(pairs) => Value::Map(
+                pairs.into_iter().map(|(key, value)| (Cow::Owned(key), from_tree(value))).collect(),
+            ),
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn values_match_the_tree_of_serde_json(json in documents()) {
+            let expected = from_tree(serde_json::from_str(&json).unwrap());
+
+            let actual = parse(&json).unwrap();
+
+            prop_assert!(expected.is_equivalent(&actual), "{:?}", actual);
+        }
+    }
 
     fn parse(json: &str) -> Option<Value<'_>> {
         Value::parse_json(json, JsonNumbers::Doubles).ok()

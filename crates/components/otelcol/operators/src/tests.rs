@@ -43,9 +43,13 @@ fn describe(mut entry: Entry<'_>) -> String {
 }
 
 fn run(operators: &str, lines: &[&str]) -> Vec<String> {
+    run_entries(operators, lines.iter().map(|line| entry(line)))
+}
+
+fn run_entries<'a>(operators: &str, entries: impl Iterator<Item = Entry<'a>>) -> Vec<String> {
     let (mut pipeline, mut out) = (Pipeline::new(&compile(operators).unwrap()), Records::unencoded());
-    for line in lines {
-        pipeline.process(entry(line), &Receipt::default(), &mut out);
+    for entry in entries {
+        pipeline.process(entry, &Receipt::default(), &mut out);
     }
     pipeline.flush(&mut out);
     out.into_entries().into_iter().map(describe).collect()
@@ -139,6 +143,15 @@ fn operators_produce_the_expected_records() {
     let arrays = r#"{type = "json_array_parser", parse_to = "body"}, {type = "sanitize_utf8"},
         {type = "assign_keys", field = "body", keys = ["a", "b"], on_error = "drop"}"#;
     assert_eq!(run(arrays, &[r#"[1, {"x": true}]"#, "[1]"]), [r#"{"a":1,"b":"{\"x\":true}"}"#]);
+}
+
+#[test]
+fn owned_entries_produce_the_same_records_as_borrowed_ones() {
+    for (operators, lines, expected) in CASES {
+        let entries = lines.iter().map(|line| entry(line).take_owned());
+
+        assert_eq!(run_entries(operators, entries), *expected, "{operators}");
+    }
 }
 
 #[test]
