@@ -88,23 +88,7 @@ proptest! {
 
     #[test]
     fn no_op_edit_preserves_request(kind in kinds(), seed in any::<u64>()) {
-        let bytes = request(kind, seed);
-        let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
-        for level in [Level::Resource, Level::Scope, Level::Metric, Level::Item] {
-            let edited = telemetry.clone().rewrite(level, &mut |entry| {
-                let mut touched = match level {
-                    Level::Resource => entry.resource.attributes_mut(),
-                    Level::Scope => entry.scope.attributes_mut(),
-                    Level::Metric if kind == Kind::Metrics => entry.metric.metadata_mut(),
-                    _ => entry.attributes_mut(),
-                };
-                touched.set("new", &Value::Int(1));
-                touched.remove("new");
-                true
-            });
-            prop_assert_eq!(edited.items(), telemetry.items());
-            prop_assert_eq!(normalized(kind, &concat_parts(&edited)), normalized(kind, &bytes));
-        }
+        check_no_op_edit(kind, seed);
     }
 
     #[test]
@@ -184,15 +168,51 @@ fn encoded_items(telemetry: &Telemetry) -> Vec<Vec<u8>> {
     actual
 }
 
-/// Encodes a request again with `prost`. A missing resource or scope becomes an empty one, which is equivalent.
-fn normalized(kind: Kind, bytes: &[u8]) -> Vec<u8> {
+/// Adds and removes an attribute at each level, and compares the result with the original request.
+fn check_no_op_edit(kind: Kind, seed: u64) {
+    let bytes = request(kind, seed);
+    let telemetry = Telemetry::validate(kind, bytes.clone()).unwrap();
+
+    for level in [Level::Resource, Level::Scope, Level::Metric, Level::Item] {
+        let edited = telemetry.clone().rewrite(level, &mut |entry| {
+            let mut touched = match level {
+                Level::Resource => entry.resource.attributes_mut(),
+                Level::Scope => entry.scope.attributes_mut(),
+                Level::Metric if kind == Kind::Metrics => entry.metric.metadata_mut(),
+                _ => entry.attributes_mut(),
+            };
+            touched.set("new", &Value::Int(1));
+            touched.remove("new");
+            true
+        });
+
+        let actual = concat_parts(&edited);
+        assert_eq!(edited.items(), telemetry.items());
+        assert_eq!(decode_with_prost(kind, &actual).1, with_headers(kind, &bytes, level), "{level:?}");
+        if level >= Level::Metric {
+            assert_eq!(actual, bytes.to_vec(), "{level:?}");
+        }
+    }
+}
+
+#[test]
+fn no_op_edit_preserves_recorded_request() {
+    check_no_op_edit(Kind::Traces, 3_613_121_691_274_635_782);
+}
+
+/// Encodes a request again with `prost`. An edit creates the resource or scope at `level` if it is missing.
+fn with_headers(kind: Kind, bytes: &[u8], level: Level) -> Vec<u8> {
     macro_rules! normalize {
         ($request:ident, $resources:ident, $scopes:ident) => {{
             let mut request = $request::decode(bytes).unwrap();
             for group in &mut request.$resources {
-                group.resource.get_or_insert_default();
+                if level == Level::Resource {
+                    group.resource.get_or_insert_default();
+                }
                 for group in &mut group.$scopes {
-                    group.scope.get_or_insert_default();
+                    if level == Level::Scope {
+                        group.scope.get_or_insert_default();
+                    }
                 }
             }
             request.encode_to_vec()
