@@ -147,7 +147,7 @@ pub fn convert_with_files(
         variables::reject_string_operations(text, report);
     }
     let mut node = if format == Format::Static && extra.expand_env {
-        yaml::read(&expanded())
+        agent::credentials::read(text, |name| std::env::var(name).ok(), report)
     } else {
         yaml::read(text)
     }?;

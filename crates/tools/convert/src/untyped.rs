@@ -70,7 +70,7 @@ fn resolve_operator_keys(node: &mut Node, setting: &str, report: &mut Report) {
 }
 
 /// Evaluates an expression in the environment of this process. Returns `None` if it fails or reads a file.
-fn evaluate(expression: &str) -> Option<syntax::Value> {
+pub fn evaluate(expression: &str) -> Option<syntax::Value> {
     let options = StdlibOptions { version: String::new(), stability: Stability::GenerallyAvailable };
     let (file, _) = syntax::parse("", &format!("value = {expression}"));
 

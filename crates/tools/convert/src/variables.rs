@@ -100,12 +100,27 @@ pub fn reject_string_operations(file: &str, report: &mut Report) {
 
 /// Expands variables in a file to their current values, as Grafana Agent does.
 pub fn expand(file: &str, value_of: impl Fn(&str) -> Option<String>) -> String {
+    replace(file, |name, default| value_or(value_of(name), default))
+}
+
+/// Returns the value of a variable, or its default if it is unset or empty.
+pub fn value_or(value: Option<String>, default: &str) -> String {
+    value.filter(|value| !value.is_empty()).unwrap_or_else(|| default.to_owned())
+}
+
+/// Returns the expression that reads a variable at run time.
+pub fn lookup(name: &str, default: &str) -> String {
+    format!("coalesce(sys.env({}), {})", quoted(name), quoted(default))
+}
+
+/// Replaces each variable in a file with the text that `replacement` returns for its name and default.
+pub fn replace(file: &str, mut replacement: impl FnMut(&str, &str) -> String) -> String {
     let (mut out, mut rest) = (String::new(), file);
     while let Some((before, after)) = rest.split_once('$') {
         out += before;
         if let Some((inside, tail)) = in_braces(after) {
             let (name, default) = split_default(inside);
-            out += value_of(name).filter(|value| !value.is_empty()).as_deref().unwrap_or(default);
+            out.push_str(&replacement(name, default));
             rest = tail;
         } else {
             out.push('$');
@@ -144,7 +159,7 @@ fn variables(text: &str) -> Option<String> {
             if !literal.is_empty() {
                 parts.push(quoted(&std::mem::take(&mut literal)));
             }
-            parts.push(format!("coalesce(sys.env({}), {})", quoted(name), quoted(default)));
+            parts.push(lookup(name, default));
             (rest, has_variable) = (tail, true);
         } else {
             // `$$` and a lone `$` both produce a dollar sign.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use syntax::{FieldKind, Schema, format_duration};
 
 use super::super::block::{self, Body};
+use super::super::expression::Concatenation;
 use super::super::prometheus::KEY_MAPPING;
 use super::super::yaml::{self, Node, Section, Value};
 use super::Report;
@@ -81,8 +82,33 @@ pub fn write(
 
 /// Converts the exporter's embedded configuration to a YAML string.
 fn embed_config_as_text(config: &mut Section, key: &str) {
-    if let Some(node) = config.take(key) {
-        config.put("config", Value::text(yaml::write(&node)));
+    let Some(node) = config.take(key) else { return };
+    let text = yaml::write(&node);
+    let mut result = Concatenation::default();
+    let mut rest = text.as_str();
+
+    // A credential that is read at run time becomes a scalar in single quotes.
+    for expression in expressions(&node) {
+        let written = yaml::write(&Value::text(expression).node());
+        let Some((before, after)) = rest.split_once(written.trim_end()) else { continue };
+
+        result.push_text(before);
+        result.push_text("'");
+        result.push_expression(format!("string.replace({expression}, \"'\", \"''\")"));
+        result.push_text("'");
+        rest = after;
+    }
+
+    result.push_text(rest);
+    config.put("config", result.into_value());
+}
+
+/// Returns the expressions in a node, in the order of its text.
+fn expressions(node: &Node) -> Vec<&str> {
+    match &node.value {
+        Value::List(items) => items.iter().flat_map(expressions).collect(),
+        Value::Map(section) => section.0.iter().flat_map(|(_, item)| expressions(item)).collect(),
+        _ => Vec::from_iter(node.as_expression()),
     }
 }
 

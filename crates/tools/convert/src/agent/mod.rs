@@ -1,6 +1,7 @@
 //! Converts Grafana Agent static mode. Its instances are Prometheus, Promtail and OpenTelemetry Collector
 //! configurations, and its integrations are exporters. Order and labels match Alloy's converter.
 
+pub mod credentials;
 mod exporters;
 mod integrations;
 mod names;

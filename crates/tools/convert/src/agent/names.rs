@@ -6,6 +6,7 @@ use data_encoding::HEXLOWER;
 use md5::{Digest as _, Md5};
 
 use super::super::block::with_authorization;
+use super::super::untyped;
 use super::super::yaml::{Node, Section, Value};
 
 /// The structs of Prometheus 3.13, by YAML key. A field is written `Name:key=absent`: its JSON name if that
@@ -128,6 +129,11 @@ fn encode_struct(key: &str, section: &Section) -> String {
 
 /// Encodes a value as JSON. Its type is inferred from its key or its default.
 fn encode_value(key: &str, node: &Node, default_json: &str) -> String {
+    // The Agent hashes the values of variables.
+    if let Some(value) = node.as_expression().and_then(untyped::evaluate) {
+        return encode_value(key, &Value::text(value.as_str().unwrap_or_default()).node(), default_json);
+    }
+
     match &node.value {
         Value::List(items) => {
             let items: Vec<String> = items.iter().map(|item| encode_value(key, item, "")).collect();

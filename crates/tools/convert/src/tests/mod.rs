@@ -1,5 +1,6 @@
 //! Tests with complete files of each format, and with Alloy's converter test cases.
 
+mod credentials;
 mod opentelemetry;
 mod origins;
 mod partial_build;
