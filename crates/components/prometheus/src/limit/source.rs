@@ -5,9 +5,9 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use component::StateCharge;
-use model::Batch;
 use model::source_state::SourceId;
 use model::stale::is_stale;
+use model::{Batch, SlotPart};
 use scrape::series::{group_hash, is_report_series};
 
 use super::accounts::{Account, ExcessCounts};
@@ -334,6 +334,7 @@ impl Source {
         let mut new_hashes: HashSet<u64> = HashSet::new();
         let mut previously_rejected: Vec<(usize, Vec<u16>)> = Vec::new();
         let peer_series = batch.slot.is_none().then(|| limiter.peer_series.load_full());
+        let mut ended_reports: HashSet<&str> = HashSet::new();
         let mut rest: &[f64] = &batch.values;
         for (index, (chunk, plan)) in batch.layout.chunks().iter().zip(plans.iter_mut()).enumerate() {
             let start = batch.len() - rest.len();
@@ -347,11 +348,17 @@ impl Source {
             plan.excess.clear();
             for (row, series) in chunk.iter().enumerate() {
                 let Some(value) = series.get(&limiter.label) else { continue };
-                if is_report_series(series.metric_name()) {
-                    continue;
+                let hash = series.stable_hash();
+
+                let name = series.metric_name();
+                if is_report_series(name) {
+                    // The markers of generated series share a batch with those of exposed series.
+                    let is_marker = is_stale(values[row]) && !self.series.contains_key(&hash);
+                    if may_be_report(batch) || (is_marker && ended_reports.insert(name)) {
+                        continue;
+                    }
                 }
 
-                let hash = series.stable_hash();
                 let is_permitted = self.permissions.as_mut().is_some_and(|permitted| permitted.redeem(hash));
                 let has_switched_node = peer_series
                     .as_ref()
@@ -563,6 +570,12 @@ impl Drop for Source {
     fn drop(&mut self) {
         self.release_all();
     }
+}
+
+/// Returns whether a scraper may have generated the batch. A target can expose any number of series with the
+/// same names, but `scrape_failure_reason` is alone in its batch. The origin of pushed series is unknown.
+fn may_be_report(batch: &Batch) -> bool {
+    batch.len() == 1 || batch.slot.is_none_or(|slot| slot.part == SlotPart::Report)
 }
 
 /// Returns whether the batch has the staleness marker for `up` that follows the removal of a target. The

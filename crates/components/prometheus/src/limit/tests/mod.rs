@@ -6,7 +6,7 @@ use std::path::Path;
 
 use component::{Services, TapFilter};
 use model::source_state::{SourceId, SourceState as _};
-use model::{Layout, LayoutBuilder, Slot};
+use model::{Layout, LayoutBuilder, Slot, SlotPart};
 use syntax::{Scope, ToValue};
 use testkit::MockQueue;
 
@@ -87,8 +87,8 @@ fn scraped(text: &str) -> Batch {
 #[tokio::test]
 async fn each_value_has_its_own_budget() {
     let harness = Harness::new("max_series = 1\noverrides = {y = 2, z = 0}");
-    let batch = scraped("a/x b/x up/x c/y d/y e/y f/z g/z h");
-    assert_eq!(harness.send(batch.clone()), "a up c d f g h");
+    let batch = scraped("a/x b/x c/y d/y e/y f/z g/z h");
+    assert_eq!(harness.send(batch.clone()), "a c d f g h");
     let message = harness.health_at(0);
     assert!(message.starts_with("dropping new series for ns=\"x\", ns=\"y\":"), "{message}");
     let metrics = harness.setup.metrics().text();
@@ -97,8 +97,20 @@ async fn each_value_has_its_own_budget() {
     {
         assert!(metrics.contains(&format!("collector_prometheus_limit_{expected}")), "{metrics}");
     }
-    assert_eq!(harness.send(batch), "a up c d f g h");
+    assert_eq!(harness.send(batch), "a c d f g h");
     assert_eq!(harness.send(scraped("b/x a/x")), "a", "the known series continues");
+}
+
+#[tokio::test]
+async fn only_generated_report_series_bypass_the_budget() {
+    let harness = Harness::new("max_series = 1");
+    assert_eq!(harness.send(scraped("a/x up/x scrape_series_added/x")), "a");
+
+    let slot = Some(Slot { is_assigned: true, part: SlotPart::Report, ..Slot::default() });
+    let report = Batch { slot, ..scraped("up/x scrape_series_added/x") };
+    assert_eq!(harness.send(report), "up scrape_series_added");
+    assert_eq!(harness.send(scraped("scrape_failure_reason/x")), "scrape_failure_reason");
+    assert_eq!(harness.send(ended_by(TARGET.key, "up/x scrape_series_added/x")), "up scrape_series_added");
 }
 
 #[tokio::test]
