@@ -44,9 +44,7 @@ impl DirectoryCache {
     /// Returns the current names in a directory. After `None`, the caller reads the directory itself, which
     /// also reports any error.
     pub(crate) fn get(&mut self, dir: &Path, now: SystemTime) -> Option<Arc<str>> {
-        let metadata = platform::fs::stat(dir).ok()?;
-        let changed_at = status_time(&metadata).filter(|time| *time + TIME_RESOLUTION < now)?;
-        let id = (metadata.dev(), metadata.ino());
+        let (id, changed_at) = identify(dir).filter(|(_, changed_at)| *changed_at + TIME_RESOLUTION < now)?;
 
         if let Some(cached) = self.directories.get_mut(&id).filter(|cached| cached.changed_at == changed_at) {
             cached.is_used = true;
@@ -57,8 +55,14 @@ impl DirectoryCache {
             return None;
         }
 
+        #[cfg(test)]
+        crate::races::before_fs_access();
         // A network file system caches the times of a directory until it is opened.
         let listing = if file_system(dir) == FileSystem::Local { read_listing(dir).ok()? } else { None };
+        // A link in the path may have been replaced meanwhile, so that the names are of another directory.
+        if identify(dir)? != (id, changed_at) {
+            return None;
+        }
         self.directories.insert(id, CachedDirectory { changed_at, listing: listing.clone(), is_used: true });
         listing
     }
@@ -67,6 +71,13 @@ impl DirectoryCache {
     pub(crate) fn end_pass(&mut self) {
         self.directories.retain(|_, cached| std::mem::take(&mut cached.is_used));
     }
+}
+
+/// Returns the device and inode of a directory, and when it was last changed.
+fn identify(dir: &Path) -> Option<((u64, u64), SystemTime)> {
+    let metadata = platform::fs::stat(dir).ok()?;
+
+    Some(((metadata.dev(), metadata.ino()), status_time(&metadata)?))
 }
 
 /// Returns the listing of a directory, or `None` if it is too long or incomplete.
@@ -100,6 +111,7 @@ pub(crate) fn visit_listing(listing: &str, visit: &mut dyn FnMut(&str, EntryKind
 mod tests {
     use std::collections::BTreeMap;
     use std::fs;
+    use std::os::unix::fs::symlink;
 
     use proptest::prelude::*;
 
@@ -137,6 +149,28 @@ mod tests {
         assert!(cache.directories.is_empty());
     }
 
+    #[test]
+    fn link_that_is_replaced_during_a_listing_does_not_corrupt_the_cache() {
+        let root = tempfile::tempdir_in("/dev/shm").unwrap();
+        let [old, new, link] = ["old", "new", "current"].map(|name| root.path().join(name));
+        for (dir, name) in [(&old, "a.log"), (&new, "b.log")] {
+            fs::create_dir(dir).unwrap();
+            fs::write(dir.join(name), "").unwrap();
+        }
+        symlink(&old, &link).unwrap();
+
+        let (mut cache, path) = (DirectoryCache::default(), link.clone());
+        crate::races::HOOK.set(Some(Box::new(move || {
+            fs::remove_file(&link).unwrap();
+            symlink(&new, &link).unwrap();
+        })));
+        let interrupted = cache.get(&path, later());
+        crate::races::HOOK.set(None);
+
+        assert_eq!(interrupted, None);
+        assert_eq!(cache.get(&old, later()).as_deref(), Some("a.log\0"));
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(16))]
 
@@ -164,6 +198,7 @@ mod tests {
 
                 let (mut cached, mut expected) = (BTreeMap::new(), BTreeMap::new());
                 let listing = cache.get(&dir, later()).unwrap();
+                prop_assert!(Arc::ptr_eq(&listing, &cache.get(&dir, later()).unwrap()));
                 visit_listing(&listing, &mut |name, kind| _ = cached.insert(name.to_owned(), kind));
                 read_directory(&dir, &mut |name, kind| _ = expected.insert(name.to_owned(), kind)).unwrap();
                 prop_assert_eq!(cached, expected);

@@ -14,7 +14,7 @@ use testkit::{CollectedLines, MockQueue};
 use crate::{Observer, Options, TailedFiles, Target};
 
 thread_local! {
-    static HOOK: RefCell<Option<Box<dyn FnMut()>>> = const { RefCell::new(None) };
+    pub(crate) static HOOK: RefCell<Option<Box<dyn FnMut()>>> = const { RefCell::new(None) };
 }
 
 /// Marks a file system access, before which a test can change the files.
