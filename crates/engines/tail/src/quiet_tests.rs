@@ -41,19 +41,22 @@ struct Tailer {
     files: TailedFiles,
     sink: Sink,
     now: Instant,
-    _data: tempfile::TempDir,
+    data: tempfile::TempDir,
 }
 
 impl Tailer {
     fn new(paths: &[PathBuf], watches: Arc<Watches>) -> Self {
-        let data = tempfile::tempdir().unwrap();
+        Self::open(paths, watches, tempfile::tempdir().unwrap())
+    }
+
+    fn open(paths: &[PathBuf], watches: Arc<Watches>, data: tempfile::TempDir) -> Self {
         let mut files = TailedFiles::open(data.path(), Options::default()).unwrap();
         files.followers = Followers::new(watches);
 
         let now = Instant::now();
         let target = |path: &PathBuf| Target { path: path.to_str().unwrap().into(), labels: Labels::empty() };
         files.follow(paths.iter().map(target), now);
-        Self { files, sink: Sink::default(), now, _data: data }
+        Self { files, sink: Sink::default(), now, data }
     }
 
     fn watching(paths: &[PathBuf]) -> Self {
@@ -244,6 +247,53 @@ fn change_without_an_event_is_found_by_the_safeguard_poll() {
     watches.discard_events();
     assert!(tailer.rounds(4).is_empty());
     assert_eq!(tailer.rounds(36), ["new"]);
+}
+
+#[test]
+fn write_through_a_hard_link_is_read_in_the_next_round() {
+    let root = local_dir();
+    let (paths, link) = (create_logs(root.path(), 1), root.path().join("link"));
+    fs::hard_link(&paths[0], &link).unwrap();
+    let mut tailer = Tailer::watching(&paths);
+    tailer.become_quiet();
+    assert_eq!(tailer.active_count(), 0);
+
+    append(&link, "new");
+    assert_eq!(tailer.rounds(1), ["new"]);
+}
+
+#[test]
+fn file_with_space_for_a_memory_mapping_is_polled() {
+    let root = local_dir();
+    let paths = create_logs(root.path(), 1);
+    let watches = Watches::new(usize::MAX, file_system);
+    let mut tailer = Tailer::new(&paths, watches.clone());
+    tailer.become_quiet();
+    assert_eq!(tailer.active_count(), 0);
+
+    File::options().write(true).open(&paths[0]).unwrap().set_len(4096).unwrap();
+    tailer.become_quiet();
+    assert_eq!((tailer.active_count(), watches.inode_count()), (1, 0));
+}
+
+#[test]
+fn position_of_a_watched_file_is_stored_after_a_late_acknowledgment() {
+    let root = local_dir();
+    let paths = create_logs(root.path(), 1);
+    let mut tailer = Tailer::watching(&paths);
+    tailer.become_quiet();
+
+    append(&paths[0], "new");
+    assert_eq!(tailer.rounds(1), ["new"]);
+    let receipts = std::mem::take(&mut *tailer.sink.receipts.lock());
+    tailer.become_quiet();
+    receipts.into_iter().for_each(Receipt::acknowledge);
+    assert!(tailer.files.save_acknowledged());
+
+    let Tailer { files, data, .. } = tailer;
+    drop(files);
+    append(&paths[0], "later");
+    assert_eq!(Tailer::open(&paths, Watches::new(0, file_system), data).rounds(1), ["later"]);
 }
 
 proptest! {

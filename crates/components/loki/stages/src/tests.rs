@@ -301,3 +301,38 @@ fn size_limits_and_drops_are_counted() {
         assert_metric(&out.metrics(), &metric);
     }
 }
+
+#[test]
+fn lines_of_one_batch_get_the_results_of_separate_batches() {
+    let stages = r#"
+        stage.logfmt { mapping = {level = "", id = "", skip = ""} }
+        stage.labels { values = {level = ""} }
+        stage.structured_metadata { values = {id = ""} }
+        stage.match {
+            selector = `{level="l1"}`
+            stage.label_keep { values = ["level"] }
+        }
+        stage.drop {
+            source = "skip"
+            value = "yes"
+        }"#;
+    let line = |number: usize| {
+        let fields = [(2_usize, format!("level=l{}", number % 23)), (3, format!("id={number}"))];
+        let fields =
+            fields.into_iter().filter(|(period, _)| !number.is_multiple_of(*period)).map(|(_, field)| field);
+        let last = if number.is_multiple_of(7) { "skip=yes" } else { "end=1" };
+        fields.chain([last.to_owned()]).collect::<Vec<_>>().join(" ")
+    };
+    let results = |lines: &[&str]| {
+        let out = run(stages, lines);
+        let describe =
+            |(row, line): (usize, String)| format!("{line} {} {:?}", out.labels(row), out.metadata(row));
+        out.lines().into_iter().enumerate().map(describe).collect::<Vec<String>>()
+    };
+
+    let lines: Vec<String> = (0..70).map(line).collect();
+    let lines: Vec<&str> = lines.iter().map(String::as_str).collect();
+    let separate: Vec<String> = lines.chunks(1).flat_map(results).collect();
+    assert_eq!(separate.len(), 60);
+    assert_eq!(results(&lines), separate);
+}
