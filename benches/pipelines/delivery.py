@@ -3,7 +3,7 @@
 import gzip
 import random
 from collections.abc import Mapping
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from metrics import SERIES_PER_HISTOGRAM
 from pods import REPLICA_SET_HASH
@@ -14,7 +14,7 @@ from support.wire import nested_fields, read_varint, snappy_decompress
 DECODED_BYTES_PER_ROUTE = 4 * 2**20
 
 # Maps the number of a field to its own layout, or to the number of items that it represents.
-Layout: TypeAlias = Mapping[int, "Layout | int"]
+type Layout = Mapping[int, Layout | int]
 
 LAYOUTS: Mapping[Route, Layout] = {
     Route.REMOTE_WRITE: {1: {2: 1, 4: 1}},

@@ -182,7 +182,7 @@ class Workspace:
     directory: Path
     cleanup: ExitStack
 
-    def child(self, name: str) -> "Workspace":
+    def child(self, name: str) -> Workspace:
         """Creates a subdirectory."""
         (self.directory / name).mkdir()
         return Workspace(self.directory / name, self.cleanup)

@@ -162,14 +162,8 @@ pub fn cargo(subcommand: &str, target: &str) -> Result<Command> {
 }
 
 fn c_flags(target: &str) -> Option<&'static str> {
-    match target {
-        // Zig disables this feature explicitly, which breaks the AVX-512 functions that libdeflate selects at
-        // run time. The flag does not enable AVX-512 for other code.
-        LINUX_AMD64 => Some("-mevex512"),
-        // For later versions, mimalloc includes CommonCrypto headers that only Apple's SDK has.
-        MACOS => Some("-DMAC_OS_X_VERSION_MIN_REQUIRED=1070"),
-        _ => None,
-    }
+    // For later versions, mimalloc includes CommonCrypto headers that only Apple's SDK has.
+    (target == MACOS).then_some("-DMAC_OS_X_VERSION_MIN_REQUIRED=1070")
 }
 
 /// The active Rust toolchain.

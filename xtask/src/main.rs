@@ -41,7 +41,7 @@ cargo xtask COMMAND
   changed       lint and test the packages that your changes affect; see `cargo xtask changed --help`
   summary FILE… print one summary of the result files that `test` and .ci/run write
   debian [PKG]  only download the packages for tests, or the named packages
-  tools         install the programs that test, check, advisories and docs run under target/tools; requires micromamba
+  tools         install the programs that test, check, advisories and docs run under target/tools; requires micromamba and Python
   tools release install the programs that release and cross-check run; requires micromamba and pip
   tools prometheus
                 build the Prometheus that receives the samples of scenarios; requires Go

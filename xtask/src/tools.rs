@@ -24,6 +24,9 @@ enum Source {
     Go(&'static str, &'static str),
     /// A PyPI package from the program's authors, and the directory of the program in that package.
     Wheel(&'static str, &'static str),
+    /// The PyPI package of the tool's name, in a virtual environment. It runs on the machine's Python, so it
+    /// can parse the syntax of that version.
+    Python,
 }
 
 /// The name of the test runner.
@@ -45,8 +48,8 @@ const CHECK_TOOLS: &[Tool] = &[
     Tool { name: "cargo-deny", version: "0.19.0", source: Source::Conda("cargo-deny") },
     Tool { name: "lychee", version: "0.23.0", source: Source::Conda("lychee") },
     Tool { name: "mdbook", version: "0.5.2", source: Source::Conda("mdbook") },
-    Tool { name: "mypy", version: "2.3.0", source: Source::Conda("mypy") },
-    Tool { name: "ruff", version: "0.16.9", source: Source::Conda("ruff") },
+    Tool { name: "mypy", version: "2.5.0", source: Source::Python },
+    Tool { name: "ruff", version: "0.17.9", source: Source::Python },
     Tool { name: "shellcheck", version: "0.11.0", source: Source::Conda("shellcheck") },
 ];
 
@@ -55,13 +58,13 @@ const RELEASE_TOOLS: &[Tool] =
     &[CARGO_ZIGBUILD, Tool { name: "helm", version: "4.2.0", source: Source::Conda("kubernetes-helm") }, ZIG];
 
 const CARGO_ZIGBUILD: Tool =
-    Tool { name: "cargo-zigbuild", version: "0.24.1", source: Source::Wheel("cargo-zigbuild", "bin") };
-const ZIG: Tool = Tool { name: "zig", version: "0.15.2", source: Source::Wheel("ziglang", "ziglang") };
+    Tool { name: "cargo-zigbuild", version: "0.25.1", source: Source::Wheel("cargo-zigbuild", "bin") };
+const ZIG: Tool = Tool { name: "zig", version: "0.17.1", source: Source::Wheel("ziglang", "ziglang") };
 
 /// Installs the missing tools of the checks, or those that the argument names.
 ///
 /// # Errors
-/// Fails if an argument is unknown, micromamba or pip is missing, or a download fails.
+/// Fails if an argument is unknown, micromamba or Python is missing, or a download fails.
 pub fn install(arguments: &[String]) -> Result<()> {
     let tools = match arguments {
         [] => CHECK_TOOLS,
@@ -130,11 +133,11 @@ pub fn command(name: &str) -> Result<Command> {
 /// Fails if the tool is not installed.
 pub fn locate(name: &str) -> Result<PathBuf> {
     let is_for_release = RELEASE_TOOLS.iter().any(|tool| tool.name == name);
-    let (group, installers) = if is_for_release { (" release", " and pip") } else { ("", "") };
+    let group = if is_for_release { " release" } else { "" };
     let tool = CHECK_TOOLS.iter().chain(RELEASE_TOOLS).find(|tool| tool.name == name);
     tool.and_then(Tool::find).with_context(|| {
         format!(
-            "{name} is not installed; run `cargo xtask tools{group}` (requires micromamba{installers}), \
+            "{name} is not installed; run `cargo xtask tools{group}` (requires micromamba and Python), \
              or add it to PATH"
         )
     })
@@ -166,12 +169,17 @@ impl Tool {
         }
 
         eprintln!("installing {} {}", self.name, self.version);
+        if matches!(self.source, Source::Python) {
+            run::succeed(Command::new("python3").args(["-m", "venv"]).arg(&prefix))
+                .with_context(|| format!("cannot install {}; it needs Python 3.15 with venv", self.name))?;
+        }
+
         let mut command = self.install_command(&prefix);
         let installer = command.get_program().display().to_string();
         run::succeed(&mut command).with_context(|| {
             let hint = match installer.as_str() {
                 "micromamba" => MICROMAMBA_HINT,
-                "go" => " (1.26.7 or later)",
+                "go" => " (1.27 or later)",
                 _ => "",
             };
             format!(
@@ -211,6 +219,11 @@ impl Tool {
                 pip.arg(prefix).arg(format!("{package}=={version}"));
                 pip
             }
+            Source::Python => {
+                let mut pip = Command::new(prefix.join("bin/pip"));
+                pip.args(["install", "--quiet", "--only-binary=:all:"]).arg(format!("{name}=={version}"));
+                pip
+            }
         }
     }
 
@@ -220,7 +233,7 @@ impl Tool {
             return find_in_path(self.name);
         }
         let directory = match self.source {
-            Source::Conda(_) | Source::CondaOrCrate | Source::Go(..) => "bin",
+            Source::Conda(_) | Source::CondaOrCrate | Source::Go(..) | Source::Python => "bin",
             Source::Wheel(_, directory) => directory,
         };
         std::path::absolute(self.prefix().join(directory).join(self.name)).ok()

@@ -29,8 +29,8 @@ const OUTPUT_MARKERS: &[&str] = &["CACHEDIR.TAG", "pyvenv.cfg"];
 /// Enough for the interpreter in a script's first line.
 const HEAD_BYTES: u64 = 128;
 
-/// Ruff's default rules, for the Python of Debian 12.
-const RUFF_ARGUMENTS: &[&str] = &["check", "--quiet", "--isolated", "--no-cache", "--target-version=py311"];
+/// Ruff's default rules, for the Python of `.python-version`.
+const RUFF_ARGUMENTS: &[&str] = &["check", "--quiet", "--isolated", "--no-cache", "--target-version=py315"];
 const MYPY_ARGUMENTS: &[&str] = &["--config-file=.config/mypy.ini", "--no-error-summary"];
 const SHELLCHECK_ARGUMENTS: &[&str] = &["--norc", "--external-sources", "--source-path=SCRIPTDIR"];
 

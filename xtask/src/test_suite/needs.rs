@@ -183,7 +183,7 @@ impl Need {
                 "Python with venv is not installed; run `apt-get install python3-venv`"
             }
             Go | Self::Prometheus if tools::find_in_path("go").is_none() => {
-                "Go 1.26 is not installed; run `micromamba install --channel conda-forge go`"
+                "Go 1.27 is not installed; run `micromamba install --channel conda-forge go`"
             }
             Micromamba if tools::find_in_path("micromamba").is_none() => {
                 "micromamba is not installed; run `conda install --channel conda-forge micromamba`"
