@@ -1,6 +1,6 @@
 # Builds a static binary into an image with no shell or libraries (docs/get-started/docker.md).
 # deploy/image.sh creates the equivalent images for releases. Keep the two in sync.
-FROM rust:1.95-alpine AS build
+FROM rust:1.100-alpine AS build
 # OpenSSL's build needs Perl and the kernel headers, and librdkafka's needs CMake and a C++ compiler.
 RUN apk add --no-cache cmake g++ gcc linux-headers make musl-dev perl \
  && mkdir -p /out/bin /out/var/lib/collector /out/var/lib/alloy/data \

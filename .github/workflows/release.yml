@@ -18,13 +18,13 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 300
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --init
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - name: Check that the tag matches the version
@@ -35,12 +35,12 @@ jobs:
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
           rustup target add x86_64-unknown-linux-musl aarch64-unknown-linux-musl
           apt-get update -qq
-          apt-get install -y -qq --no-install-recommends ca-certificates cmake python3-pip qemu-user rpm tzdata
+          apt-get install -y -qq --no-install-recommends ca-certificates cmake python3-pip python3-venv qemu-user rpm tzdata
           cargo xtask tools
           cargo xtask tools release
       - run: cargo xtask advisories
       - run: cargo xtask release
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: target/release-artifacts
@@ -52,24 +52,24 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: azure/setup-helm@v4
+      - uses: azure/setup-helm@v5
         with:
-          version: v4.2.0
-      - uses: actions/download-artifact@v4
+          version: v4.3.3
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: target/release-artifacts
       - name: Create the cluster
         run: |
-          rustup toolchain install 1.95 --profile minimal
+          rustup toolchain install 1.100 --profile minimal
           kind create cluster --name e2e --kubeconfig target/kind.conf --config - <<END
           {kind: Cluster, apiVersion: kind.x-k8s.io/v1alpha4, nodes: [{role: control-plane}, {role: worker}, {role: worker}]}
           END
       - run: >-
-          cargo +1.95 xtask e2e --image target/release-artifacts/collector-*-image.tar
+          cargo +1.100 xtask e2e --image target/release-artifacts/collector-*-image.tar
           --kubeconfig target/kind.conf --load-image 'kind load image-archive --name e2e'
 
   draft:
@@ -80,7 +80,7 @@ jobs:
     permissions:
       contents: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
       - run: sha256sum --check SHA256SUMS

@@ -1,5 +1,5 @@
 module load
 
-go 1.24
+go 1.27
 
-require github.com/klauspost/compress v1.19.1
+require github.com/klauspost/compress v1.21.1
