@@ -2,7 +2,7 @@
 received with what was sent: in normal operation, during a receiver outage, and after killing the collector.
 Exits with 0 if nothing was lost or changed.
 
-    pip install opentelemetry-sdk==1.46.1 opentelemetry-exporter-otlp==1.46.1 zstandard python-snappy
+    pip install opentelemetry-sdk==1.46.2 opentelemetry-exporter-otlp==1.46.2 zstandard python-snappy
     python sdk.py COLLECTOR DIRECTORY PORT PORT PORT PORT PORT PORT
 
 COLLECTOR is the binary, DIRECTORY is an empty directory, and the six ports must be free.

@@ -1,6 +1,5 @@
 // Sends 500 spans, 500 log records and a counter with the Node SDK, as the OTEL_* variables configure it.
-const { diag, DiagConsoleLogger, DiagLogLevel, metrics, trace } = require('@opentelemetry/api');
-const { logs } = require('@opentelemetry/api-logs');
+const { diag, DiagConsoleLogger, DiagLogLevel, logs, metrics, trace } = require('@opentelemetry/api');
 const { NodeSDK } = require('@opentelemetry/sdk-node');
 const { randomBytes } = require('node:crypto');
 
