@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
-    allocator::avoid_huge_pages();
+    allocator::configure();
     // Install the process-wide crypto provider before any use of TLS. This is the only call, so it cannot
     // fail.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    let _ = net::ring_provider().install_default();
     collector::main()
 }

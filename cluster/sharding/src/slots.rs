@@ -94,7 +94,7 @@ impl SlotClock {
     /// Returns the slot that contains `now_ms`, or 0 before the first slot after the epoch.
     #[must_use]
     pub fn slot_at(&self, now_ms: u64) -> SlotNumber {
-        SlotNumber(now_ms.saturating_sub(self.phase_ms) / self.interval_ms.get())
+        SlotNumber(now_ms.saturating_sub(self.phase_ms) / self.interval_ms)
     }
 
     /// The nominal instant of a slot in milliseconds since the epoch.

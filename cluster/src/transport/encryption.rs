@@ -95,7 +95,7 @@ impl Encryption {
 }
 
 fn server(own_seed: &Tag, peer_seed: &Tag) -> Result<Connection, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(net::ring_provider());
     let verifier = Arc::new(ExpectedPeer::new(peer_seed, &provider)?);
 
     let mut config = ServerConfig::builder_with_provider(provider)
@@ -109,7 +109,7 @@ fn server(own_seed: &Tag, peer_seed: &Tag) -> Result<Connection, TlsError> {
 }
 
 fn client(own_seed: &Tag, peer_seed: &Tag) -> Result<Connection, TlsError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(net::ring_provider());
     let verifier = Arc::new(ExpectedPeer::new(peer_seed, &provider)?);
 
     let mut config = ClientConfig::builder_with_provider(provider)

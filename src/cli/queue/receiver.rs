@@ -179,7 +179,10 @@ impl ReceiverFlags {
                 .parse()
                 .ok()
                 .context("a name in --header or --header-file is not a valid header name")?;
-            ensure!(http::HeaderValue::from_str(&value).is_ok(), "header {name} has an invalid value");
+            ensure!(
+                http::HeaderValue::from_bytes(value.as_bytes()).is_ok(),
+                "header {name} has an invalid value"
+            );
             ensure!(headers.insert(name.to_string(), value).is_none(), "header {name} is set more than once");
         }
         Ok(headers)

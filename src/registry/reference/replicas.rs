@@ -9,10 +9,7 @@ pub(super) fn paragraph(replicas: Replicas) -> String {
         _ => String::new(),
     };
 
-    format!(
-        "**[In a cluster](../cluster.md#what-a-cluster-shares).** {}{condition}",
-        behavior(replicas)
-    )
+    format!("**[In a cluster](../cluster.md#what-a-cluster-shares).** {}{condition}", behavior(replicas))
 }
 
 fn behavior(replicas: Replicas) -> String {

@@ -81,7 +81,9 @@ impl Sender<'_> {
             request.headers_mut().insert("content-encoding", "snappy".parse()?);
         }
         for (name, value) in &step.headers {
-            request.headers_mut().insert(name.parse::<http::HeaderName>()?, value.parse()?);
+            request
+                .headers_mut()
+                .insert(name.parse::<http::HeaderName>()?, http::HeaderValue::from_bytes(value.as_bytes())?);
         }
         let record = Record::new("response", name);
         let Ok(Ok(response)) =

@@ -259,7 +259,7 @@ struct Generalizer {
 impl Generalizer {
     fn new(variables: &[(&str, String)]) -> Self {
         let hostname = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let year = jiff::Zoned::now().year();
+        let year = jiff::ZonedDateTime::now().year();
         Self {
             variables: variables
                 .iter()

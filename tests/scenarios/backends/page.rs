@@ -16,7 +16,7 @@ pub fn blocks(language: &str) -> Vec<Block> {
 
     let mut heading = "";
     let mut blocks = Vec::new();
-    for pair in pieces.chunks_exact(2) {
+    for pair in pieces.as_chunks::<2>().0 {
         let last_heading = pair[0].lines().rfind(|line| line.starts_with('#'));
         heading = last_heading.map_or(heading, |line| line.trim_start_matches(['#', ' ']));
 

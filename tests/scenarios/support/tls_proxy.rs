@@ -7,14 +7,14 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 /// Starts a proxy that ends the TLS session of every tunnel, and connects it to `api`.
 pub async fn start_proxy(certificates: &Path, api: SocketAddr) -> SocketAddr {
     let chain = vec![CertificateDer::from_pem_file(certificates.join("cert.pem")).unwrap()];
     let key = PrivateKeyDer::from_pem_file(certificates.join("key.pem")).unwrap();
-    let builder = ServerConfig::builder_with_provider(crypto::ring::default_provider().into());
+    let builder = ServerConfig::builder_with_provider(net::ring_provider().into());
     let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let tls = TlsAcceptor::from(Arc::new(builder.with_single_cert(chain, key).unwrap()));
 

@@ -6,9 +6,7 @@ use std::sync::Arc;
 use cluster::PeerTls;
 use parking_lot::Mutex;
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair};
-use rustls::{
-    ClientConfig, RootCertStore, ServerConfig, client::Resumption, crypto::ring, server::WebPkiClientVerifier,
-};
+use rustls::{ClientConfig, RootCertStore, ServerConfig, client::Resumption, server::WebPkiClientVerifier};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 
 /// Signs certificates.
@@ -93,7 +91,7 @@ impl PeerTls for Certificates {
 
 /// Returns a client configuration that trusts `trusted` and presents no certificate.
 pub fn anonymous_client(trusted: &Authority) -> Arc<ClientConfig> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let builder = ClientConfig::builder_with_provider(Arc::new(net::ring_provider()))
         .with_safe_default_protocol_versions()
         .unwrap();
     let mut client = builder.with_root_certificates(roots(&[trusted])).with_no_client_auth();
@@ -110,7 +108,7 @@ fn roots(trusted: &[&Authority]) -> RootCertStore {
 }
 
 fn build_configs(own: &SignedCertificate, trusted: &[&Authority]) -> (Arc<ClientConfig>, Arc<ServerConfig>) {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(net::ring_provider());
     let roots = roots(trusted);
     let chain = vec![own.cert.clone()];
     let builder =

@@ -2,7 +2,7 @@
 //!
 //! - Free pages stay resident for a second, and then until a thread purges them. Large buffers can exceed
 //!   the memory limit within that second, because a freed buffer often does not fit the next one.
-//! - Each thread owns a page of up to 4 MiB per size class. Only that thread can free such a page, and it
+//! - Each thread owns a page of up to 512 KiB per size class. Only that thread can free such a page, and it
 //!   looks for empty ones only after some 10,000 allocations, which a mostly idle thread never reaches.
 
 use std::alloc::{GlobalAlloc, Layout};
@@ -10,8 +10,6 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use mimalloc::MiMalloc;
-
-use crate::sizes::{fits_smaller_block, without_natural_alignment};
 
 /// Smaller blocks do not count towards the allowance. They are frequent, and are mostly reused.
 const LARGE_BLOCK_BYTES: usize = 64 << 10;
@@ -28,20 +26,14 @@ thread_local! {
     static HANDLED_REQUESTS: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-// SAFETY: The signature is that of mimalloc.h, and any thread may call the function at any time.
-unsafe extern "C" {
-    /// Frees the empty pages of the calling thread, and purges the free pages of the process.
-    safe fn mi_collect(force: bool);
-}
-
 /// Purges the memory that has been free for longer than mimalloc's purge delay of one second.
 pub fn release_expired_memory() {
-    mi_collect(false);
+    mimalloc::collect(false);
 }
 
 /// Purges all free pages. Using them again costs page faults.
 pub fn release_free_memory() {
-    mi_collect(true);
+    mimalloc::collect(true);
 }
 
 /// Purges all free pages whenever another `bytes` of large blocks have been freed, counting from now.
@@ -82,8 +74,7 @@ fn after_free(size: usize) {
 
 #[cold]
 fn consume_allowance(size: usize) {
-    let consumed =
-        REMAINING_ALLOWANCE.fetch_update(Relaxed, Relaxed, |remaining| remaining.checked_sub(size));
+    let consumed = REMAINING_ALLOWANCE.try_update(Relaxed, Relaxed, |remaining| remaining.checked_sub(size));
     if consumed.is_err() {
         REMAINING_ALLOWANCE.store(ALLOWANCE.load(Relaxed), Relaxed);
         release_free_memory();
@@ -93,19 +84,19 @@ fn consume_allowance(size: usize) {
 /// mimalloc, with the allowance and the requests of this module.
 pub(crate) struct ReleasingAllocator;
 
-// SAFETY: Every block comes from mimalloc, which aligns it to a word at least, and finds its size by its
-// address. `after_free` runs outside of mimalloc's functions, does not allocate and does not panic.
+// SAFETY: Every call goes to mimalloc unchanged. `after_free` runs outside of mimalloc's functions, does not
+// allocate and does not panic.
 unsafe impl GlobalAlloc for ReleasingAllocator {
     #[inline]
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: The caller upholds the same contract.
-        unsafe { MiMalloc.alloc(without_natural_alignment(layout)) }
+        unsafe { MiMalloc.alloc(layout) }
     }
 
     #[inline]
     unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
         // SAFETY: The caller upholds the same contract.
-        unsafe { MiMalloc.alloc_zeroed(without_natural_alignment(layout)) }
+        unsafe { MiMalloc.alloc_zeroed(layout) }
     }
 
     #[inline]
@@ -117,19 +108,6 @@ unsafe impl GlobalAlloc for ReleasingAllocator {
 
     #[inline]
     unsafe fn realloc(&self, block: *mut u8, layout: Layout, new_size: usize) -> *mut u8 {
-        if fits_smaller_block(layout.size(), new_size) {
-            // SAFETY: The caller guarantees that the new layout is valid. Both blocks have at least
-            // `new_size` bytes, and the old one is freed only if the new one exists.
-            unsafe {
-                let moved = self.alloc(Layout::from_size_align_unchecked(new_size, layout.align()));
-                if !moved.is_null() {
-                    moved.copy_from_nonoverlapping(block, new_size);
-                    self.dealloc(block, layout);
-                }
-                return moved;
-            }
-        }
-
         // SAFETY: The caller upholds the same contract, and mimalloc returned `block`.
         let resized = unsafe { MiMalloc.realloc(block, layout, new_size) };
         if resized != block {
@@ -167,45 +145,50 @@ mod tests {
         renew_allowance(usize::MAX);
     }
 
-    fn assert_request_releases_the_pages_of_an_idle_thread() {
+    /// Starts a thread. The returned function makes it allocate buffers, which the caller frees.
+    fn spawn_allocating_thread() -> impl Fn(Vec<usize>) {
         let (tasks, pending_tasks) = mpsc::channel::<Vec<usize>>();
         let (results, pending_results) = mpsc::channel::<Vec<Vec<u8>>>();
-        let thread = std::thread::spawn(move || {
+        std::thread::spawn(move || {
             for sizes in pending_tasks {
                 let buffers = sizes.into_iter().map(|size| black_box(vec![1; size])).collect();
                 results.send(buffers).unwrap();
             }
         });
-        let run = move |sizes: Vec<usize>| {
+
+        move |sizes| {
             tasks.send(sizes).unwrap();
             drop(pending_results.recv().unwrap());
-        };
+        }
+    }
 
-        run(vec![1]);
+    fn assert_request_releases_the_pages_of_idle_threads() {
+        let threads = Vec::from_iter((0..6).map(|_| spawn_allocating_thread()));
+        let run = |sizes: &[usize]| threads.iter().for_each(|allocate| allocate(sizes.to_vec()));
+
+        run(&[1]);
         release_free_memory();
         let before = anonymous_bytes();
 
-        // No page becomes full, so the thread keeps owning all of them.
-        run([96, 112, 128, 160, 192, 224, 256, 320, 384, 448].map(|kib| kib << 10).repeat(7));
+        // No page becomes full, so each thread keeps owning all of its pages.
+        let sizes = [12, 14, 16, 20, 24, 28, 32, 40, 48, 56].map(|kib| vec![kib << 10; 384 / kib]);
+        run(&sizes.concat());
         release_free_memory();
         assert!(anonymous_bytes() > before + 12 * MIB);
 
         // This thread goes first, because a purge is skipped while another one runs.
         request_thread_collection();
         collect_if_requested();
-        run(vec![1]);
+        run(&[1]);
         assert!(anonymous_bytes() < before + 4 * MIB);
-
-        drop(run);
-        thread.join().unwrap();
     }
 
     /// One test covers both mechanisms, because it measures the whole process.
     #[test]
     fn freed_memory_returns_to_the_system() {
-        crate::avoid_huge_pages();
+        crate::configure();
 
         assert_allowance_bounds_freed_memory();
-        assert_request_releases_the_pages_of_an_idle_thread();
+        assert_request_releases_the_pages_of_idle_threads();
     }
 }

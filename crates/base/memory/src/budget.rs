@@ -120,7 +120,7 @@ impl Budget {
 
     pub(crate) fn update_measured_reserved(&self, update: impl Fn(usize) -> usize) {
         // The closure never declines the update.
-        let _ = self.measured_reserved.fetch_update(Relaxed, Relaxed, |included| Some(update(included)));
+        let _ = self.measured_reserved.try_update(Relaxed, Relaxed, |included| Some(update(included)));
     }
 
     /// Adds memory that has just been allocated to the usage, until the next measurement includes it.

@@ -117,7 +117,7 @@ impl Plugin {
             token: Secret::new(token),
             certificate: client_certificate_data,
             key: Secret::new(client_key_data),
-            expires: expires.map(SystemTime::from),
+            expires: expires.and_then(|time| SystemTime::try_from(time).ok()),
         })
     }
 

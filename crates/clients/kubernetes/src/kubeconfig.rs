@@ -14,6 +14,7 @@ use url::Url;
 
 use crate::access::Server;
 use crate::exec::Plugin;
+use crate::object::nullable;
 
 /// The size limit of a kubeconfig, which takes a few kilobytes per cluster.
 const MAX_FILE: u64 = 4 << 20;
@@ -32,13 +33,14 @@ struct Kubeconfig {
 }
 
 #[derive(Deserialize)]
+#[serde(bound = "T: Deserialize<'de> + Default")]
 struct Named<T> {
     name: String,
-    #[serde(alias = "context", alias = "cluster", alias = "user")]
+    #[serde(alias = "context", alias = "cluster", alias = "user", deserialize_with = "nullable")]
     value: T,
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, Default)]
 struct Context {
     #[serde(default)]
     cluster: String,
@@ -55,6 +57,7 @@ struct Cluster {
     insecure_skip_tls_verify: bool,
     tls_server_name: String,
     proxy_url: String,
+    #[serde(deserialize_with = "nullable")]
     extensions: Vec<Extension>,
 }
 
@@ -80,6 +83,7 @@ struct Identity {
     #[serde(rename = "as")]
     acts_as: String,
     as_uid: String,
+    #[serde(deserialize_with = "nullable")]
     as_groups: Vec<String>,
     as_user_extra: Option<IgnoredAny>,
     exec: Option<Plugin>,
@@ -113,14 +117,11 @@ fn parse_file(path: &Path) -> Result<Kubeconfig, ClassifiedError> {
         return Err(format!("the file is larger than {MAX_FILE} bytes; check the path").into());
     }
     let text = syntax::read_text(path).map_err(net::classified)?;
-    if text.trim().is_empty() {
-        return Ok(Kubeconfig::default());
-    }
-    let file: Kubeconfig = serde_saphyr::from_str(&text).map_err(|error| match error.location() {
+    let file: Option<Kubeconfig> = serde_saphyr::from_str(&text).map_err(|error| match error.location() {
         Some(location) => format!("invalid kubeconfig (line {})", location.line()),
         None => "invalid kubeconfig".to_owned(),
     })?;
-    Ok(Kubeconfig { folder: path.parent().unwrap_or(Path::new("")).to_owned(), ..file })
+    Ok(Kubeconfig { folder: path.parent().unwrap_or(Path::new("")).to_owned(), ..file.unwrap_or_default() })
 }
 
 fn resolve_context(files: &[Kubeconfig]) -> Result<Server, ClassifiedError> {

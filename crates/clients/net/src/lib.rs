@@ -71,6 +71,7 @@ pub use lookup::lookup_host;
 pub use socket_memory::reserve_large_read;
 pub use tls::mutual::{MutualTls, MutualTlsFiles, NamedFile, Validity};
 pub use tls::policy::TlsPolicy;
+pub use tls::ring_provider;
 pub use url::{HttpUrl, OptionalUrl, ProxyUrl, redacted_path};
 
 #[doc(hidden)]

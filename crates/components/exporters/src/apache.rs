@@ -63,7 +63,7 @@ impl Exporter for Apache {
     async fn collect(&self, scrape: &Scrape, out: &mut Families) -> Result<(), ClassifiedError> {
         let mut request = Request::get(self.url.to_uri().map_err(|error| error.to_string())?);
         if !self.arguments.host_override.is_empty() {
-            request = request.header(header::HOST, &self.arguments.host_override);
+            request = request.header(header::HOST, self.arguments.host_override.as_bytes());
         }
         let request = request.body(Default::default()).map_err(|error| error.to_string())?;
         let response = self.client.fetch(request, crate::time_remaining(scrape)).await;

@@ -139,7 +139,7 @@ pub(crate) fn headers(user_agent: &str, encoding: Encoding) -> HeaderMap {
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(content_encoding));
     headers.insert(version.0, HeaderValue::from_static(version.1));
-    if let Ok(user_agent) = HeaderValue::from_str(user_agent) {
+    if let Ok(user_agent) = HeaderValue::from_bytes(user_agent.as_bytes()) {
         headers.insert(header::USER_AGENT, user_agent);
     }
     headers

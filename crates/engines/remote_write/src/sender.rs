@@ -296,7 +296,7 @@ impl Sender {
 
         let config = self.config.tenant.as_ref();
         let tenant = tenant.or(config.map(|config| &*config.default));
-        if let Some(Ok(value)) = tenant.map(HeaderValue::from_str) {
+        if let Some(Ok(value)) = tenant.map(|tenant| HeaderValue::from_bytes(tenant.as_bytes())) {
             let name = match config {
                 Some(config) => config.header.clone(),
                 None => HeaderName::from_static(TenantConfig::DEFAULT_HEADER),

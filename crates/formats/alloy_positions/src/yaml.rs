@@ -19,11 +19,18 @@ pub const CURSOR_PREFIX: &str = "cursor-";
 #[derive(Debug, Deserialize)]
 pub struct PositionsFile<K: Hash + Eq> {
     /// The offsets of files, and the cursors of other sources.
-    #[serde(default = "HashMap::new")]
+    #[serde(default = "HashMap::new", deserialize_with = "nullable", bound = "K: Deserialize<'de>")]
     pub positions: HashMap<K, Value>,
     /// Whether the file was partly or wholly unreadable.
     #[serde(skip)]
     pub is_corrupt: bool,
+}
+
+/// Deserializes null as the default value.
+fn nullable<'de, D: serde::Deserializer<'de>, T: Deserialize<'de> + Default>(
+    deserializer: D,
+) -> Result<T, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
 /// Identifies one of Alloy's positions.

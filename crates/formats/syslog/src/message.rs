@@ -264,11 +264,12 @@ fn split_timestamp<'a>(text: &'a str, now: i64, time_zone: &TimeZone) -> Option<
     let [hour, minute, second] = [parts.next()??, parts.next()??, parts.next()??];
     let nanos = format!("{fraction:0<9}").get(..9)?.parse().ok()?;
     // Use the year closest to now, because December's logs may arrive in January.
-    let this_year = jiff::Timestamp::from_nanosecond(now.into()).ok()?.to_zoned(TimeZone::UTC).year();
+    let this_year =
+        jiff::Timestamp::from_nanosecond(now.into()).ok()?.to_zoned_datetime(TimeZone::UTC).year();
     let years = year.map_or(this_year - 1..=this_year + 1, |year| year..=year);
     let times = years.filter_map(|year| {
         let time = DateTime::new(year, month, day.parse().ok()?, hour, minute, second, nanos).ok()?;
-        let time = time.to_zoned(time_zone.clone()).ok()?.timestamp();
+        let time = time.to_zoned_datetime(time_zone.clone()).ok()?.timestamp();
         time.as_second().checked_mul(SECOND)?.checked_add(i64::from(time.subsec_nanosecond()))
     });
     let time = times.min_by_key(|time| time.abs_diff(now))?;

@@ -84,7 +84,7 @@ impl Service {
             ClientOptions { timeout: Some(REQUEST_TIMEOUT), keeps_body: true, ..ClientOptions::default() };
         let help = "Duration of requests to the service.";
         let duration = metrics.histograms(metric, help, &["operation", "status_code"], &BUCKETS);
-        let tenant = (!tenant.is_empty()).then(|| HeaderValue::from_str(tenant)).transpose();
+        let tenant = (!tenant.is_empty()).then(|| HeaderValue::from_bytes(tenant.as_bytes())).transpose();
         Ok(Self {
             client: Client::new(client, options).map_err(net::classified)?,
             address: address(address_text)?,

@@ -302,7 +302,7 @@ pub fn headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, Strin
     let mut headers = HeaderMap::new();
     for (name, value) in configured {
         let parsed: HeaderName = name.parse().map_err(|error| format!("headers: {name:?}: {error}"))?;
-        let mut value = HeaderValue::from_str(net::trim_if_newline_terminated(value).expose())
+        let mut value = HeaderValue::from_bytes(net::trim_if_newline_terminated(value).expose().as_bytes())
             .map_err(|error| format!("headers: {name:?}: {error}"))?;
         value.set_sensitive(true);
         headers.insert(parsed, value);

@@ -266,8 +266,10 @@ pub fn read(text: &str) -> Result<Node, String> {
     let mut reader = Reader { events, anchors: HashMap::new(), nodes_left: MAX_NODES, depth: 0 };
     loop {
         match reader.next()? {
-            (Event::StreamStart | Event::DocumentStart(..), _) => {}
-            (Event::StreamEnd, _) => return Ok(Node { line: 1, value: Value::Map(Section::default()) }),
+            (Event::StreamStart { .. } | Event::DocumentStart { .. }, _) => {}
+            (Event::StreamEnd { .. }, _) => {
+                return Ok(Node { line: 1, value: Value::Map(Section::default()) });
+            }
             (event, line) => return reader.node(event, line),
         }
     }
@@ -301,7 +303,7 @@ struct Reader<E> {
 
 impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
     fn next(&mut self) -> Result<(Event<'a>, usize), String> {
-        self.events.next().unwrap_or(Ok((Event::StreamEnd, 0))).map_err(|error| describe_error(&error))
+        self.events.next().ok_or("unexpected end of the file")?.map_err(|error| describe_error(&error))
     }
 
     fn node(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {
@@ -317,23 +319,24 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
     fn parse_node(&mut self, event: Event<'a>, line: usize) -> Result<Node, String> {
         self.nodes_left = self.nodes_left.checked_sub(1).ok_or("the file is too large")?;
         let (anchor, value) = match event {
-            Event::Scalar(text, style, anchor, tag) => {
-                let is_string = style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix() == "str");
+            Event::Scalar { value: text, style, anchor_id: anchor, tag, .. } => {
+                let is_string = !matches!(style, ScalarStyle::Plain { .. })
+                    || tag.is_some_and(|tag| tag.suffix() == "str");
                 let quoting = if is_string { Quoting::Quoted } else { Quoting::Plain };
                 (anchor, Value::Scalar(text.into_owned(), quoting))
             }
-            Event::SequenceStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. } => {
                 let mut items = Vec::new();
                 loop {
                     match self.next()? {
-                        (Event::SequenceEnd, _) => break,
+                        (Event::SequenceEnd { .. }, _) => break,
                         (event, line) => items.push(self.node(event, line)?),
                     }
                 }
                 (anchor, Value::List(items))
             }
-            Event::MappingStart(_, anchor, _) => (anchor, Value::Map(self.map()?)),
-            Event::Alias(id) => {
+            Event::MappingStart { anchor_id: anchor, .. } => (anchor, Value::Map(self.map()?)),
+            Event::Alias { anchor_id: id, .. } => {
                 let node =
                     self.anchors.get(&id).cloned().ok_or_else(|| format!("line {line}: unknown alias"))?;
                 self.nodes_left =
@@ -354,7 +357,7 @@ impl<'a, E: Iterator<Item = Result<(Event<'a>, usize), ScanError>>> Reader<E> {
         let mut key_lines = HashMap::new();
         loop {
             let (event, line) = self.next()?;
-            if matches!(event, Event::MappingEnd) {
+            if matches!(event, Event::MappingEnd { .. }) {
                 return Ok(section);
             }
             let key = self

@@ -56,7 +56,6 @@ pub async fn run_scenario(options: EngineOptions, scenario: Scenario) -> Result<
 }
 
 /// Returns the exit code of a test that has run.
-#[must_use]
 pub fn exit_code(interrupted: bool, passed: bool) -> ExitCode {
     match (interrupted, passed) {
         (true, _) => INTERRUPTED_EXIT_CODE.into(),

@@ -83,8 +83,7 @@ fn acceptor() -> (TlsAcceptor, String) {
         .unwrap()
         .signed_by(&key, &Issuer::new(ca, ca_key))
         .unwrap();
-    let builder =
-        rustls::ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = rustls::ServerConfig::builder_with_provider(Arc::new(net::ring_provider()));
     let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
     let chain: Vec<CertificateDer<'static>> = vec![cert.der().clone()];
     let mut config =

@@ -43,9 +43,9 @@ pub(super) fn between<'a, 'b>(
 
 /// Also masks the labels whose names indicate a secret, as the HTTP API does for exports.
 pub(super) fn mask_by_name(mut deltas: Vec<Delta>) -> Vec<Delta> {
-    for pair in deltas.iter_mut().flat_map(|delta| delta.chunks_exact_mut(2)) {
-        if !pair[1].is_empty() && !pair[0].starts_with("__meta_") && syntax::is_secret_name(&pair[0]) {
-            MASK.clone_into(&mut pair[1]);
+    for [name, value] in deltas.iter_mut().flat_map(|delta| delta.as_chunks_mut().0) {
+        if !value.is_empty() && !name.starts_with("__meta_") && syntax::is_secret_name(name) {
+            MASK.clone_into(value);
         }
     }
     deltas
@@ -53,8 +53,8 @@ pub(super) fn mask_by_name(mut deltas: Vec<Delta>) -> Vec<Delta> {
 
 /// Turns the previous set into the next one.
 pub(super) fn apply(delta: &Delta, labels: &mut LabelsBuilder) {
-    for pair in delta.chunks_exact(2) {
-        labels.set(&pair[0], &pair[1]);
+    for [name, value] in delta.as_chunks().0 {
+        labels.set(name, value);
     }
 }
 

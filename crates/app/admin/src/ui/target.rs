@@ -122,7 +122,7 @@ fn non_empty(items: Vec<(&str, String)>) -> Vec<(String, Line)> {
 }
 
 fn parse_time(text: &str) -> Option<SystemTime> {
-    Some(text.parse::<jiff::Timestamp>().ok()?.into())
+    text.parse::<jiff::Timestamp>().ok()?.try_into().ok()
 }
 
 fn owner(explained: Option<&Explanation>, row: &TargetRow, pool: &str) -> Vec<(String, Line)> {

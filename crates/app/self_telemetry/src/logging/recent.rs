@@ -44,7 +44,7 @@ impl RecentLogs {
             return;
         }
         let entry = LogEntry {
-            at: record.at.into(),
+            at: record.at.try_into().unwrap_or(SystemTime::UNIX_EPOCH),
             level: level_name(*record.metadata.level()),
             text: record.text().chars().take(MAX_LINE_CHARS).collect(),
         };

@@ -1,35 +1,59 @@
 //! Normalizes dates in YAML. Go's decoder parses an unquoted `2020-01-01` as a time, which Alloy then formats
-//! as `2020-01-01T00:00:00Z`. The same pass quotes words such as `tRUE`, which Go reads as strings.
+//! as `2020-01-01T00:00:00Z`. The same pass rewrites invalid octal numbers such as `08`, which Go reads
+//! as floats.
 
 use std::borrow::Cow;
 
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 
-/// Rewrites each unquoted date in the format that Alloy produces, and quotes keywords in mixed case.
+/// Rewrites each unquoted date in the format that Alloy produces, and each invalid octal number as a float.
 pub(super) fn normalize_scalars(yaml: &str) -> Cow<'_, str> {
-    let mut dates = Vec::new();
+    let mut replacements = Vec::new();
+    // For each open collection that is a mapping, whether its last node was a key.
+    let mut open: Vec<Option<bool>> = Vec::new();
     for event in Parser::new_from_str(yaml) {
+        let starts_node = matches!(
+            event,
+            Ok((
+                Event::Scalar { .. }
+                    | Event::Alias { .. }
+                    | Event::SequenceStart { .. }
+                    | Event::MappingStart { .. },
+                _
+            ))
+        );
+        if starts_node && let Some(Some(is_key)) = open.last_mut() {
+            *is_key = !*is_key;
+        }
+
         match event {
-            Ok((Event::Scalar(value, ScalarStyle::Plain, _, None), span)) => {
-                dates.extend(span.byte_range().zip(to_rfc3339(&value).or_else(|| quote_mixed_case(&value))))
+            Ok((Event::Scalar { value, style: ScalarStyle::Plain { .. }, tag: None, .. }, span)) => {
+                let is_value = open.last() != Some(&Some(true));
+                let normalized = to_rfc3339(&value).or_else(|| to_float(&value).filter(|_| is_value));
+                replacements.extend(span.byte_range().zip(normalized));
+            }
+            Ok((Event::MappingStart { .. }, _)) => open.push(Some(false)),
+            Ok((Event::SequenceStart { .. }, _)) => open.push(None),
+            Ok((Event::MappingEnd { .. } | Event::SequenceEnd { .. }, _)) => {
+                open.pop();
             }
             // Later documents are ignored, and the caller's parser reports syntax errors.
-            Ok((Event::DocumentEnd, _)) | Err(_) => break,
+            Ok((Event::DocumentEnd { .. }, _)) | Err(_) => break,
             Ok(_) => {}
         }
     }
     let mut text = Cow::Borrowed(yaml);
-    for (range, date) in dates.into_iter().rev() {
-        text.to_mut().replace_range(range, &date);
+    for (range, normalized) in replacements.into_iter().rev() {
+        text.to_mut().replace_range(range, &normalized);
     }
     text
 }
 
-/// YAML's keywords are lowercase, capitalized or uppercase, but the parser accepts any case.
-fn quote_mixed_case(text: &str) -> Option<String> {
-    const KEYWORDS: [&str; 9] = ["true", "True", "TRUE", "false", "False", "FALSE", "null", "Null", "NULL"];
-    let is_similar = KEYWORDS.iter().any(|keyword| keyword.eq_ignore_ascii_case(text));
-    (is_similar && !KEYWORDS.contains(&text)).then(|| format!("'{text}'"))
+/// Returns the float for an integer that has a leading zero but is not octal.
+fn to_float(text: &str) -> Option<String> {
+    let digits = text.strip_prefix(['+', '-']).unwrap_or(text).strip_prefix('0')?;
+    let is_invalid_octal = digits.contains(['8', '9']) && digits.bytes().all(|byte| byte.is_ascii_digit());
+    is_invalid_octal.then(|| format!("{text}.0"))
 }
 
 /// The formats are those of `parseTimestamp` in `gopkg.in/yaml.v3` (resolve.go).

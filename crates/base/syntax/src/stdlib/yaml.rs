@@ -5,7 +5,7 @@ use super::arguments::bad_argument;
 use super::json::{exact_number, value};
 use super::timestamp::normalize_scalars;
 use crate::value::{CallError, Value};
-use crate::yaml::with_options;
+use crate::yaml::{Untyped, with_options};
 
 /// `from_yaml(text)`: the first document; integers stay integers, unlike those of JSON.
 pub(super) fn from_yaml(arguments: Arguments<'_>) -> Result<Value, CallError> {
@@ -17,7 +17,7 @@ pub(super) fn from_yaml(arguments: Arguments<'_>) -> Result<Value, CallError> {
         non_finite_float_policy: serde_saphyr::NonFiniteFloatPolicy::AsString,
         with_snippet: false,
     };
-    let parsed: Option<serde_json::Value> = with_options(&normalize_scalars(&text), options)
+    let parsed: Option<Untyped> = with_options(&normalize_scalars(&text), options)
         .map_err(|error| bad_argument(0, format!("is not valid YAML: {error}")))?;
-    Ok(value(parsed.unwrap_or_default(), &exact_number))
+    Ok(value(parsed.unwrap_or_default().0, &exact_number))
 }

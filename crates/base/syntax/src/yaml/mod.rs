@@ -2,6 +2,7 @@
 //! document. Errors refer to positions in the text.
 
 mod nulls;
+mod untyped;
 
 use serde::de::{Deserialize as _, DeserializeOwned};
 use serde_saphyr::{
@@ -10,13 +11,14 @@ use serde_saphyr::{
 };
 
 use self::nulls::Lookahead;
+pub(crate) use self::untyped::Untyped;
 
 /// Parses the first document. Returns `None` if it is empty.
 ///
 /// # Errors
 /// Returns the line and column, the cause and the remedy.
 pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
-    with_options(text, serde_saphyr::options! { with_snippet: false })
+    with_options(text, serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true })
 }
 
 /// Like [`from_yaml`], for a configuration that a Go program defines. Go's decoders accept a key without a
@@ -27,12 +29,13 @@ pub fn from_yaml<T: DeserializeOwned>(text: &str) -> Result<Option<T>, String> {
 /// As for [`from_yaml`].
 pub fn from_yaml_config<T: DeserializeOwned>(text: &str, kept_in: &[&str]) -> Result<Option<T>, String> {
     let untyped_options = serde_saphyr::options! { with_snippet: false, non_finite_float_policy: NonFiniteFloatPolicy::AsString };
-    let Some(untyped) = with_options(text, untyped_options)? else { return Ok(None) };
+    let Some(Untyped(untyped)) = with_options(text, untyped_options)? else { return Ok(None) };
     let lookahead = Lookahead::new(&untyped, kept_in);
 
     // The library goes on to reject further documents, which matters only if the first one has no result.
     let mut first = None;
-    let options = without_size_limits(serde_saphyr::options! { with_snippet: false });
+    let options =
+        without_size_limits(serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true });
     let outcome = with_deserializer_from_str_with_options(text, options, |document| {
         Option::deserialize(lookahead.adapt(document)).map(|config| first = config)
     });
@@ -176,6 +179,14 @@ mod tests {
         let limit = Some(f64::INFINITY);
         assert_eq!(read[0], Module { retries: 1, token: "1.10".to_owned(), limit });
         assert_eq!(read[1], Module { limit, ..Module::default() });
+    }
+
+    #[test]
+    fn long_digit_string_and_quoted_number_are_accepted() {
+        let read = from_yaml_config::<Module>("token: 123456789012345678901234\nretries: '1'", &[]);
+
+        let token = "123456789012345678901234".to_owned();
+        assert_eq!(read, Ok(Some(Module { retries: 1, token, limit: None })));
     }
 
     #[test]

@@ -4,8 +4,9 @@
 //! therefore looks ahead in an untyped copy of the document. That copy cannot be deserialized instead: it has
 //! no line numbers, and has turned text such as `1.10` into numbers.
 
-use std::fmt;
+use std::{fmt, iter};
 
+use serde::de::value::MapDeserializer;
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error, IgnoredAny, IntoDeserializer, MapAccess, SeqAccess,
     Visitor,
@@ -75,9 +76,21 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for WithoutNulls<'_, D> {
         self.inner.deserialize_string(visitor)
     }
 
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        name: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, D::Error> {
+        if self.lookahead.value.is_null() {
+            self.inner.deserialize_ignored_any(IgnoredAny)?;
+            return visitor.visit_map(MapDeserializer::<_, D::Error>::new(iter::empty::<((), ())>()));
+        }
+        self.inner.deserialize_struct(name, fields, self.lookahead.adapt(visitor))
+    }
+
     forward! {
         deserialize_any() deserialize_ignored_any() deserialize_option() deserialize_seq() deserialize_map()
-        deserialize_struct(name: &'static str, fields: &'static [&'static str])
         deserialize_enum(name: &'static str, variants: &'static [&'static str])
     }
 

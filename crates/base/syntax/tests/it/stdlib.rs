@@ -155,6 +155,9 @@ fn json_numbers_are_floats_and_yaml_keeps_integers() {
         ),
         ("encoding.from_yaml(`x: &d {a: 1}\ny:\n  <<: *d\n  b: 2`)", "{x = {a = 1}, y = {a = 1, b = 2}}"),
         ("encoding.from_yaml(``)", "null"),
+        ("encoding.from_yaml(`{a: [tRUE, 09], 08: 08}`)[\"08\"] == 8", "true"),
+        ("encoding.from_yaml(`[tRUE, nULL, -09]`)", r#"["tRUE", "nULL", -9]"#),
+        ("encoding.from_yaml(`18446744073709551616`) > 1e19", "true"),
         ("encoding.from_yaml(`a: 1\n---\nb: [`)", "{a = 1}"),
         (
             "encoding.from_yaml(`a: 2020-01-01\nb: '2020-01-01'`)",

@@ -14,7 +14,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::PrivatePkcs8KeyDer;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
-use tokio_rustls::rustls::{ProtocolVersion, RootCertStore, ServerConfig, crypto};
+use tokio_rustls::rustls::{ProtocolVersion, RootCertStore, ServerConfig};
 
 use crate::support::{TestConsumer, consumer_config, producer_config};
 
@@ -119,7 +119,7 @@ fn identity(name: &str) -> Identity {
 }
 
 fn acceptor(server: &Identity, client: &Identity) -> TlsAcceptor {
-    let provider = Arc::new(crypto::ring::default_provider());
+    let provider = Arc::new(net::ring_provider());
 
     let mut clients = RootCertStore::empty();
     clients.add(client.cert.der().clone()).unwrap();

@@ -131,6 +131,10 @@ async fn reports_invalid_kubeconfig() {
     for (text, expected) in [
         ("hunter2: [", "invalid kubeconfig (line 1)"),
         ("{}", "the context named by current-context was not found"),
+        (
+            "users: [{name: a, user: null}, {name: b, user: {as-groups: null}}]",
+            "current-context was not found",
+        ),
     ] {
         let path = dir.path().join(expected.len().to_string());
         std::fs::write(&path, text).unwrap();

@@ -109,7 +109,16 @@ pub(crate) fn parse_any(headers: &BTreeMap<String, Vec<Secret>>) -> Result<Heade
 /// redirect. Returns `None` if the text is not a valid header value.
 #[must_use]
 pub fn sensitive(text: &str) -> Option<HeaderValue> {
-    let mut value = HeaderValue::from_str(text).ok()?;
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).ok()?;
     value.set_sensitive(true);
     Some(value)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn value_may_contain_utf8_but_no_line_break() {
+        assert_eq!(super::sensitive("Zürich").unwrap().as_bytes(), "Zürich".as_bytes());
+        assert!(super::sensitive("a\nb").is_none());
+    }
 }

@@ -55,7 +55,7 @@ impl UrlPollerConfig {
 
     fn headers(&self) -> Result<Vec<(HeaderName, HeaderValue)>, String> {
         let header = |(name, value): (&String, &String)| {
-            let parsed = name.parse().ok().zip(value.parse().ok());
+            let parsed = name.parse().ok().zip(HeaderValue::from_bytes(value.as_bytes()).ok());
             // Omit the value from the message, because it may be a secret.
             parsed.ok_or_else(|| format!("header {name:?} has an invalid name or value"))
         };

@@ -30,6 +30,7 @@ pub(crate) use explain::describe_handshake_error;
 pub(crate) use pem::Pem;
 use policy::TlsPolicy;
 pub(crate) use provider::provider;
+pub use provider::ring_provider;
 use verify::{InsecureVerifier, NameCheck, Roots, ServerVerifier};
 
 static TLS12_ONLY: &[&SupportedProtocolVersion] = &[&version::TLS12];

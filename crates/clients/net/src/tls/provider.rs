@@ -14,12 +14,16 @@ use super::signatures::{EcdsaSha512, P521, Rsa};
 
 pub(super) type Algorithm = &'static dyn SignatureVerificationAlgorithm;
 
+/// Returns the unmodified ring provider of rustls.
+#[must_use]
+#[expect(deprecated, reason = "ring lacks post-quantum key exchange, which is a documented difference")]
+pub fn ring_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
 /// Returns the crypto provider for all client and server connections.
 pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(CryptoProvider {
-        signature_verification_algorithms: ALGORITHMS,
-        ..rustls::crypto::ring::default_provider()
-    })
+    Arc::new(CryptoProvider { signature_verification_algorithms: ALGORITHMS, ..ring_provider() })
 }
 
 /// Returns the algorithms of certificates under Go's rules. The provider omits ECDSA with SHA-512 on the

@@ -42,7 +42,7 @@ fn value(text: &str) -> Option<f64> {
 pub(super) fn parse_timestamp(text: &str) -> Option<f64> {
     let formats = ["%Y-%m-%d %H:%M:%S%.f", "%b %e %H:%M:%S %Y GMT"];
     let parsed = formats.iter().find_map(|format| jiff::civil::DateTime::strptime(format, text).ok())?;
-    let timestamp = parsed.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp();
+    let timestamp = parsed.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp();
     Some(timestamp.as_second() as f64 + f64::from(timestamp.subsec_nanosecond()) / 1e9)
 }
 

@@ -220,7 +220,7 @@ fn unix_seconds(text: &str) -> Option<i64> {
         return Some(timestamp.as_second());
     }
     let civil = text.parse::<jiff::civil::DateTime>().ok()?;
-    Some(civil.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_second())
+    Some(civil.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_second())
 }
 
 /// Formats booleans as `true` or `false` and timestamps as Unix seconds, as `postgres_exporter` does.

@@ -68,7 +68,7 @@ impl Reply {
 
     /// Iterates over a list of alternating names and values.
     pub fn pairs(&self) -> impl Iterator<Item = (String, &Reply)> {
-        self.list().chunks_exact(2).map(|pair| (pair[0].text(), &pair[1]))
+        self.list().as_chunks::<2>().0.iter().map(|pair| (pair[0].text(), &pair[1]))
     }
 
     /// Looks up a value in a list of alternating names and values.

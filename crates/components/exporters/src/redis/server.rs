@@ -51,7 +51,7 @@ pub async fn collect_config(
 /// Converts a value such as `normal 0 0 0 slave 268435456 67108864 60`.
 fn write_buffer_limits(value: &str, writer: &mut MetricWriter<'_>) {
     let args: Vec<&str> = value.split(' ').collect();
-    for class in args.chunks_exact(4) {
+    for class in args.as_chunks::<4>().0 {
         for (limit, name, word) in [
             ("hard", "config_client_output_buffer_limit_bytes", class[1]),
             ("soft", "config_client_output_buffer_limit_bytes", class[2]),
@@ -82,7 +82,8 @@ pub async fn collect_latencies(
     for (command, details) in optional_command(connection, &["LATENCY", "HISTOGRAM"]).await?.pairs() {
         let Some(count) = details.get("calls").and_then(Reply::number) else { continue };
         let buckets = details.get("histogram_usec").map(Reply::list).unwrap_or_default();
-        let parts = buckets.chunks_exact(2).filter_map(|pair| Some((pair[0].number()?, pair[1].number()?)));
+        let parts =
+            buckets.as_chunks::<2>().0.iter().filter_map(|pair| Some((pair[0].number()?, pair[1].number()?)));
         let points =
             Points::Distribution { parts: parts.collect(), sum: total_command_micros(info, &command), count };
         let metric = Metric { labels: vec![("cmd".into(), command)], timestamp: None, points };

@@ -256,7 +256,7 @@ impl Reading<'_> {
         let time = jiff::fmt::strtime::parse(&self.metric.datetime_pattern, text).ok()?;
         let timestamp = time.to_timestamp().or_else(|_| {
             time.to_datetime()
-                .and_then(|time| time.to_zoned(jiff::tz::TimeZone::UTC))
+                .and_then(|time| time.to_zoned_datetime(jiff::tz::TimeZone::UTC))
                 .map(|time| time.timestamp())
         });
         Some(timestamp.ok()?.as_second() as f64)
@@ -283,7 +283,7 @@ fn parse_date_and_time(bytes: &[u8]) -> Option<f64> {
         0,
     )
     .ok()?;
-    let seconds = time.to_zoned(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_second();
+    let seconds = time.to_zoned_datetime(jiff::tz::TimeZone::UTC).ok()?.timestamp().as_second();
     let utc_offset = match zone {
         [] => 0,
         [sign, hours, minutes] => {

@@ -100,7 +100,7 @@ impl Checkout<'_> {
         let objects = repository.fetch(&revision, self.workspace).await?;
         let commit = submodule.commit;
         let objects = blocking(move || {
-            let exists = super::fetch::open(&objects)?.has_object(commit);
+            let exists = super::fetch::open(&objects)?.has_object(commit).map_err(super::describe)?;
             if exists { Ok(objects) } else { Err(format!("the repository has no commit {commit}").into()) }
         });
         Ok((repository, objects.await?))

@@ -87,7 +87,8 @@ pub(super) fn fetch(
         arguments.deepen(1);
     }
     let mut reader = arguments.send(&mut transport, true).map_err(describe)?;
-    let response = Response::from_line_reader(Protocol::V1, &mut reader, true, false).map_err(describe)?;
+    let response = Response::from_line_reader(Protocol::V1, pack::HASH_KIND, &mut reader, true, false)
+        .map_err(describe)?;
     if !response.has_pack() {
         return Err("the server sent no packfile".into());
     }
@@ -120,8 +121,10 @@ pub(super) fn fetch(
 
 /// Returns options that ignore the environment and the system's and user's Git configuration.
 fn isolated() -> gix::open::Options {
-    let limit = format!("gitoxide.objects.allocLimit={}", memory::budget().share(OBJECT_DIVISOR));
-    gix::open::Options::isolated().config_overrides([limit])
+    let limit = memory::budget().share(OBJECT_DIVISOR);
+    let limits =
+        ["maxPackEntryBytes", "maxDecodeWorkspaceBytes"].map(|key| format!("gitoxide.objects.{key}={limit}"));
+    gix::open::Options::isolated().config_overrides(limits)
 }
 
 fn create(dir: &Path) -> Result<(), ClassifiedError> {

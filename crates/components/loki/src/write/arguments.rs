@@ -158,7 +158,7 @@ impl Endpoint {
         if self.remote_timeout.is_zero() {
             return Err("remote_timeout must be greater than zero".into());
         }
-        http::HeaderValue::from_str(&self.tenant_id)
+        http::HeaderValue::from_bytes(self.tenant_id.as_bytes())
             .map_err(|_| "tenant_id is not a valid HTTP header value")?;
         if self.tenant.is_some() {
             if !self.tenant_id.is_empty() {

@@ -210,7 +210,9 @@ fn max_streams(arguments: &Arguments) -> usize {
 /// Builds the request options. `header` is the tenant from `headers`, used if `tenant_id` is empty.
 fn options(target: &EndpointConfig, header: Option<HeaderValue>) -> Options {
     let endpoint = &target.endpoint;
-    let tenant = HeaderValue::from_str(endpoint.default_tenant()).ok().filter(|tenant| !tenant.is_empty());
+    let tenant = HeaderValue::from_bytes(endpoint.default_tenant().as_bytes())
+        .ok()
+        .filter(|tenant| !tenant.is_empty());
     Options {
         tenant: tenant.or(header),
         batch_size: size(endpoint.batch_size),

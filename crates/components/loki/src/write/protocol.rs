@@ -122,7 +122,7 @@ impl Protocol for Loki {
         let metrics = self.tenant_metrics(request);
         metrics.initialize();
         // Without the header, the lines would be stored under another tenant.
-        let Ok(tenant) = HeaderValue::from_str(&request.tenant) else {
+        let Ok(tenant) = HeaderValue::from_bytes(request.tenant.as_bytes()) else {
             return Response::unsendable("the tenant name is not a valid HTTP header value".to_owned());
         };
         let started = Instant::now();
@@ -209,7 +209,7 @@ impl Loki {
         /// The snappy block of an empty message.
         const EMPTY_REQUEST: &[u8] = &[0];
 
-        let tenant = HeaderValue::try_from(tenant).unwrap_or(HeaderValue::from_static(""));
+        let tenant = HeaderValue::from_bytes(tenant.as_bytes()).unwrap_or(HeaderValue::from_static(""));
         match self.post(tenant, Bytes::from_static(EMPTY_REQUEST)).await {
             Ok(response) => response.classify("lines", "the URL of Loki's push API"),
             Err(error) => Response::transport_error(error),

@@ -40,7 +40,7 @@ fn default_scopes() -> Vec<String> {
 impl Arguments {
     fn validate(&self) -> Result<(), String> {
         for (name, project) in [("project", &self.project), ("quota_project", &self.quota_project)] {
-            if HeaderValue::from_str(project).is_err() {
+            if HeaderValue::from_bytes(project.as_bytes()).is_err() {
                 return Err(format!("{name} contains control characters; set it to a project ID"));
             }
         }

@@ -56,7 +56,7 @@ impl CookieJar {
         if pairs.is_empty() {
             return None;
         }
-        let mut value = HeaderValue::from_str(&pairs.join("; ")).ok()?;
+        let mut value = HeaderValue::from_bytes(pairs.join("; ").as_bytes()).ok()?;
         value.set_sensitive(true);
         Some(value)
     }

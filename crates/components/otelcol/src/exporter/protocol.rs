@@ -403,7 +403,9 @@ impl Sender {
         }
         for (name, value) in forwarded.lines().filter_map(|line| line.split_once(": ")) {
             // Without the header, the data could be stored under another tenant.
-            let (Ok(parsed), Ok(value)) = (name.parse::<HeaderName>(), HeaderValue::from_str(value)) else {
+            let (Ok(parsed), Ok(value)) =
+                (name.parse::<HeaderName>(), HeaderValue::from_bytes(value.as_bytes()))
+            else {
                 return Err(format!("the forwarded header {name:?} is not a valid HTTP header"));
             };
             headers.insert(parsed, value);

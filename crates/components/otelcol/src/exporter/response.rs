@@ -208,7 +208,7 @@ mod tests {
     fn mock_response(code: u16, headers: &[(&'static str, &str)], body: &[u8]) -> HttpResponse {
         let headers = headers
             .iter()
-            .map(|(name, value)| (name.parse().unwrap(), HeaderValue::from_str(value).unwrap()));
+            .map(|(name, value)| (name.parse().unwrap(), HeaderValue::from_bytes(value.as_bytes()).unwrap()));
         let excerpt = String::from_utf8_lossy(body).into();
         HttpResponse { status: code, headers: headers.collect(), body: body.to_vec().into(), excerpt }
     }

@@ -62,7 +62,7 @@ impl Cors {
         self.add_origin(origin, response);
         response.insert(header::VARY, HeaderValue::from_static("Origin"));
         if !self.exposed_headers.is_empty() {
-            let exposed = HeaderValue::from_str(&self.exposed_headers.join(", "));
+            let exposed = HeaderValue::from_bytes(self.exposed_headers.join(", ").as_bytes());
             response.extend(exposed.map(|exposed| (header::ACCESS_CONTROL_EXPOSE_HEADERS, exposed)));
         }
     }

@@ -58,7 +58,7 @@ impl Harness {
 fn batch(kind: MetricType, timestamp: i64, rows: &[(&str, f64)]) -> Batch {
     let metadata =
         Metadata { family: "renamed".into(), kind, help: "A \"b\"\n".into(), unit: "".into() }.shared();
-    let metadata = Some(&metadata).filter(|_| kind != MetricType::Unknown);
+    let metadata = (kind != MetricType::Unknown).then_some(&metadata);
 
     let mut builder = LayoutBuilder::default();
     for (series, _) in rows {

@@ -33,7 +33,7 @@ pub(super) fn scope<'a>(name: &'a str, tenant: Option<&'a HeaderValue>) -> Trans
 /// one, because hosted receivers derive the tenant from it.
 pub(super) fn static_tenant(config: &EndpointConfig) -> Option<HeaderValue> {
     let auth = config.endpoint.http_client.basic_auth.as_ref().filter(|_| config.is_named_by_position);
-    header_tenant(&config.endpoint).or_else(|| HeaderValue::from_str(user_identity(auth?)).ok())
+    header_tenant(&config.endpoint).or_else(|| HeaderValue::from_bytes(user_identity(auth?).as_bytes()).ok())
 }
 
 /// Returns the user name, or the path that stands for it.
@@ -54,7 +54,7 @@ fn header_tenant(endpoint: &Endpoint) -> Option<HeaderValue> {
     let standard = headers.clone().find(|(name, _)| name.eq_ignore_ascii_case(TenantConfig::DEFAULT_HEADER));
     let (_, tenant) =
         standard.or_else(|| headers.find(|(name, _)| name.to_lowercase().contains("tenant")))?;
-    HeaderValue::from_str(tenant.trim()).ok()
+    HeaderValue::from_bytes(tenant.trim().as_bytes()).ok()
 }
 
 #[cfg(test)]

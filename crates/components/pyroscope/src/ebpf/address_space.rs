@@ -12,7 +12,7 @@ use framehop::aarch64::{
 };
 #[cfg(not(target_arch = "aarch64"))]
 use framehop::x86_64::{CacheX86_64 as Cache, UnwindRegsX86_64 as UnwindRegs, UnwinderX86_64 as Unwinder};
-use framehop::{FrameAddress, MayAllocateDuringUnwind, Module, Unwinder as _};
+use framehop::{FrameAddress, Module};
 use perf_events::Sample;
 use rustix::fs::{Mode, OFlags};
 
@@ -26,7 +26,7 @@ const MAX_REGIONS: usize = 4096;
 const ADDRESS_MASK: u64 = if cfg!(target_arch = "aarch64") { (1 << 48) - 1 } else { u64::MAX };
 
 /// Unwind rules, shared by all processes.
-pub(super) type UnwindCache = Cache<MayAllocateDuringUnwind>;
+pub(super) type UnwindCache = Cache;
 
 /// An executable line of `/proc/PID/maps`.
 #[derive(PartialEq)]
@@ -82,7 +82,7 @@ pub(super) struct AddressSpace {
     regions: Vec<Region>,
     /// The result of each attempt to load a region, by index.
     loaded: HashMap<usize, Option<Arc<Binary>>>,
-    unwinder: Unwinder<Arc<[u8]>, MayAllocateDuringUnwind>,
+    unwinder: Unwinder<Arc<[u8]>>,
 }
 
 impl AddressSpace {
@@ -161,19 +161,23 @@ impl AddressSpace {
         let mut frames = vec![registers.ip];
         let mut frame = FrameAddress::from_instruction_pointer(registers.ip);
         while frames.len() < MAX_FRAMES {
-            let address = match self.unwinder.unwind_frame(frame, &mut state, cache, &mut read_stack) {
-                Ok(Some(address)) => address & ADDRESS_MASK,
+            let caller = match self.unwinder.unwind_frame(frame, &mut state, cache, &mut read_stack) {
+                Ok(Some(FrameAddress::ReturnAddress(address))) => {
+                    FrameAddress::from_return_address(address.get() & ADDRESS_MASK)
+                }
+                // A signal interrupted the caller.
+                Ok(interrupted @ Some(_)) => interrupted,
                 Ok(None) => break,
                 Err(_) => {
                     extend_with_chain(&mut frames, &sample.user_chain);
                     break;
                 }
             };
-            let Some(caller) = FrameAddress::from_return_address(address) else { break };
+            let Some(caller) = caller else { break };
             if self.resolve(caller.address_for_lookup(), binaries).is_none() {
                 break;
             }
-            frames.push(address);
+            frames.push(caller.address());
             frame = caller;
         }
         // framehop assumes that a function without an unwind table entry has no stack frame.

@@ -173,7 +173,7 @@ impl Pyroscope {
         let Some(upload) = &content.upload else { return self.push(content.body.clone()).await };
 
         let mut headers = HeaderMap::new();
-        if let Ok(content_type) = HeaderValue::from_str(&upload.content_type)
+        if let Ok(content_type) = HeaderValue::from_bytes(upload.content_type.as_bytes())
             && !content_type.is_empty()
         {
             headers.insert(header::CONTENT_TYPE, content_type);

@@ -192,7 +192,7 @@ impl AuthAws {
         let mut request =
             Request::post(&url).header("content-type", "application/x-www-form-urlencoded; charset=utf-8");
         if !self.iam_server_id_header.is_empty() {
-            request = request.header("x-vault-aws-iam-server-id", &self.iam_server_id_header);
+            request = request.header("x-vault-aws-iam-server-id", self.iam_server_id_header.as_bytes());
         }
         let request = request.body(Full::new(Bytes::from(GET_CALLER_IDENTITY)));
         let request = request.map_err(|error| format!("region or iam_server_id_header: {error}"))?;

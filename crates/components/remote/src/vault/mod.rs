@@ -289,10 +289,10 @@ impl Vault {
         let mut request = Request::builder().method(method).uri(format!("{server}/v1/{path}"));
         request = request.header("x-vault-request", "true");
         if let Some(token) = token {
-            request = request.header("x-vault-token", token.expose());
+            request = request.header("x-vault-token", token.expose().as_bytes());
         }
         if !namespace.is_empty() {
-            request = request.header("x-vault-namespace", namespace);
+            request = request.header("x-vault-namespace", namespace.as_bytes());
         }
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
         let request =

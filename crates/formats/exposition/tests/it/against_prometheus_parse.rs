@@ -43,8 +43,11 @@ fn parse_with_prometheus_parse(body: &str) -> Samples {
     // `prometheus-parse` assigns this time to samples without a timestamp.
     let unset = 12_345;
     let now = std::time::UNIX_EPOCH + std::time::Duration::from_millis(unset);
-    let scrape =
-        prometheus_parse::Scrape::parse_at(body.lines().map(|line| Ok(line.to_owned())), now.into()).unwrap();
+    let scrape = prometheus_parse::Scrape::parse_at(
+        body.lines().map(|line| Ok(line.to_owned())),
+        now.try_into().unwrap(),
+    )
+    .unwrap();
     let samples = scrape.samples.into_iter().map(|sample| {
         let mut labels: BTreeMap<String, String> =
             sample.labels.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
@@ -55,7 +58,7 @@ fn parse_with_prometheus_parse(body: &str) -> Samples {
         else {
             panic!("the input contains only simple samples")
         };
-        let timestamp = sample.timestamp.timestamp_millis();
+        let timestamp = sample.timestamp.as_millisecond();
         (labels, value, (timestamp != unset as i64).then_some(timestamp))
     });
     samples.collect()

@@ -189,7 +189,7 @@ fn format_values<'v>(
                 syntax::Value::String(text.into())
             }
             Datum::Time(time, zone) => {
-                let text = time.to_zoned(zone).strftime("%Y-%m-%d %H:%M:%S%.f %z %Z").to_string();
+                let text = time.to_zoned_datetime(zone).strftime("%Y-%m-%d %H:%M:%S%.f %z %Z").to_string();
                 syntax::Value::String(text.into())
             }
             other => syntax::Value::String(other.to_text()?.unwrap_or_default().into()),

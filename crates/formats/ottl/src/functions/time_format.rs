@@ -3,7 +3,7 @@
 use go_compat::time::Time;
 use jiff::fmt::strtime;
 use jiff::tz::{Offset, TimeZone};
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 
 use crate::error::RunError;
 
@@ -102,7 +102,7 @@ impl TimeFormat {
 
     /// Formats a time.
     pub(super) fn write(&self, time: Timestamp, zone: &TimeZone) -> Result<String, RunError> {
-        let zoned = Zoned::new(time, zone.clone());
+        let zoned = ZonedDateTime::new(time, zone.clone());
         let render =
             |format: &str| strtime::format(format, &zoned).map_err(|error| RunError::from(error.to_string()));
         let time = Time::new(time, zone);

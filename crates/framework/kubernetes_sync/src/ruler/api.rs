@@ -47,14 +47,14 @@ impl RulerApi<'_> {
 }
 
 fn parse_groups(text: &[u8]) -> Result<BTreeMap<GroupId, Group>, Failure> {
-    let by_namespace: Option<BTreeMap<String, Vec<Group>>> =
+    let by_namespace: Option<BTreeMap<String, Option<Vec<Group>>>> =
         syntax::from_yaml(&String::from_utf8_lossy(text)).map_err(|error| {
             Failure::transient(format!("failed to parse the ruler's response as rule groups: {error}"))
         })?;
 
     let mut listed = BTreeMap::new();
     for (namespace, groups) in by_namespace.unwrap_or_default() {
-        listed.extend(groups.into_iter().map(|group| (GroupId::new(&namespace, &group), group)));
+        listed.extend(groups.into_iter().flatten().map(|group| (GroupId::new(&namespace, &group), group)));
     }
     Ok(listed)
 }

@@ -110,7 +110,11 @@ fn tls_acceptor() -> io::Result<TlsAcceptor> {
     let identity = rcgen::generate_simple_self_signed(["localhost".to_owned()]).map_err(io::Error::other)?;
     let key = PrivatePkcs8KeyDer::from(identity.signing_key.serialize_der());
 
-    let mut config = rustls::ServerConfig::builder()
+    #[expect(deprecated, reason = "a mock needs no post-quantum key exchange")]
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let mut config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .map_err(io::Error::other)?
         .with_no_client_auth()
         .with_single_cert(vec![identity.cert.der().clone()], key.into())
         .map_err(io::Error::other)?;

@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use tempfile::NamedTempFile;
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 /// The variable with the path of the certificate and its key. It is set only in the child process.
 const IDENTITY_VARIABLE: &str = "CONFORMANCE_MOCK_IDENTITY";
@@ -53,7 +53,7 @@ pub(super) fn acceptor() -> io::Result<TlsAcceptor> {
     let certificate = CertificateDer::from_pem_file(&path).map_err(io::Error::other)?;
     let key = PrivateKeyDer::from_pem_file(&path).map_err(io::Error::other)?;
 
-    let config = ServerConfig::builder_with_provider(crypto::ring::default_provider().into())
+    let config = ServerConfig::builder_with_provider(net::ring_provider().into())
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_no_client_auth().with_single_cert(vec![certificate], key))
         .map_err(io::Error::other)?;

@@ -146,7 +146,7 @@ impl Application {
         let mut ticks = interval_at(Instant::now() + self.offset_within(interval), interval);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
 
-        for round in 0.. {
+        for round in 0..=u64::MAX {
             ticks.tick().await;
             let export = Export { origin: &self.origin, pod_address, round, items, time_ns: otlp::now() };
             let body = Bytes::from(export.encode(signal));

@@ -27,8 +27,8 @@ pub fn version_2(body: &[u8], period: Period) -> Result<Vec<Observation>> {
     let symbol =
         |index: u32| symbols.get(index as usize).cloned().context("a symbol reference is out of range");
     let labels = |references: &[u32]| -> Result<Vec<Label>> {
-        let pairs = references.chunks_exact(2);
-        pairs.map(|pair| Ok(Label { name: symbol(pair[0])?, value: symbol(pair[1])? })).collect()
+        let pairs = references.as_chunks().0.iter();
+        pairs.map(|&[name, value]| Ok(Label { name: symbol(name)?, value: symbol(value)? })).collect()
     };
     let mut observations = Vec::new();
     for series in timeseries {

@@ -167,10 +167,9 @@ impl Layout {
             }
         }
         let mut columns: Vec<Vec<usize>> = Vec::new();
-        for item in first..self.items.len() {
-            let layer = self.items[item].layer;
+        for (item, Item { layer, .. }) in self.items.iter().enumerate().skip(first) {
             columns.resize_with(columns.len().max(layer + 1), Vec::new);
-            columns[layer].push(item);
+            columns[*layer].push(item);
         }
         columns.retain(|column| !column.is_empty());
         self.assign_x(&columns);

@@ -6,10 +6,7 @@
 use std::arch::asm;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use framehop::{
-    CacheNative, ExplicitModuleSectionInfo, MayAllocateDuringUnwind, Module, UnwindRegsNative, Unwinder as _,
-    UnwinderNative,
-};
+use framehop::{CacheNative, ExplicitModuleSectionInfo, Module, UnwindRegsNative, UnwinderNative};
 
 use super::loader::loaded_objects;
 use super::signal::{Registers, register_thread, used_stack};
@@ -19,8 +16,8 @@ static SHARED: OnceLock<Mutex<Unwinder>> = OnceLock::new();
 
 /// The unwind tables of the mapped files, and a fixed-size cache of their rules.
 pub struct Unwinder {
-    tables: UnwinderNative<&'static [u8], MayAllocateDuringUnwind>,
-    cache: CacheNative<MayAllocateDuringUnwind>,
+    tables: UnwinderNative<&'static [u8]>,
+    cache: CacheNative,
 }
 
 impl Unwinder {

@@ -8,7 +8,7 @@ mod sdk;
 mod sign;
 mod transport;
 
-use std::time::SystemTime;
+use std::time::Duration;
 
 use bytes::Bytes;
 use error_kind::ClassifiedError;
@@ -46,7 +46,7 @@ impl Keys {
     /// Creates a lease on these keys that ends at `expiry`.
     fn into_lease(self, expiry: Option<Timestamp>) -> Result<Lease<Self>, StepError> {
         let Some(expiry) = expiry else { return Ok(Lease::new(self, None, RENEWAL_MARGIN)) };
-        let remaining = SystemTime::from(expiry).duration_since(SystemTime::now()).unwrap_or_default();
+        let remaining = Duration::try_from(expiry.duration_since(Timestamp::now())).unwrap_or_default();
         if remaining.is_zero() {
             return Err(credentials_error(ERROR_PREFIX, format!("the credentials expired at {expiry}")));
         }

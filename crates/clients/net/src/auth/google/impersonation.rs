@@ -1,6 +1,6 @@
 //! Service account impersonation with `generateAccessToken` of Google's IAM Service Account Credentials API.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -64,7 +64,7 @@ impl GoogleTokens {
             response["expireTime"].as_str().and_then(|timestamp| timestamp.parse::<Timestamp>().ok());
         let expiry = expiry
             .ok_or_else(|| credentials_error(ERROR_PREFIX, "the impersonation response has no expireTime"))?;
-        let lifetime = SystemTime::from(expiry).duration_since(SystemTime::now()).unwrap_or(Duration::ZERO);
+        let lifetime = Duration::try_from(expiry.duration_since(Timestamp::now())).unwrap_or_default();
         Ok(Token { header, lifetime: Some(lifetime) })
     }
 }

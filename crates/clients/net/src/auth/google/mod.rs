@@ -164,8 +164,8 @@ impl GoogleTokens {
         };
         let headers = Headers {
             authorization: token.header,
-            quota_project: quota_project.and_then(|project| HeaderValue::try_from(project).ok()),
-            project: project.and_then(|project| HeaderValue::try_from(project).ok()),
+            quota_project: quota_project.and_then(|project| HeaderValue::from_bytes(project.as_bytes()).ok()),
+            project: project.and_then(|project| HeaderValue::from_bytes(project.as_bytes()).ok()),
         };
         Lease::new(headers, token.lifetime, renewal_margin)
     }

@@ -106,7 +106,7 @@ impl Engine for PostgresObservability {
         let mut connection = self.connect(None).await?;
         let rows = connection.query(SERVER).await?;
         let row = rows.iter().next().ok_or("the server did not return its identity")?;
-        let own_user = Some(row.cell(4)).filter(|_| self.arguments.exclude_current_user);
+        let own_user = self.arguments.exclude_current_user.then_some(row.cell(4));
         self.errors.lock().set_server(own_user, row.cell(5));
         // Distributions append their own version, as in `16.4 (Debian 16.4-1)`.
         let version =

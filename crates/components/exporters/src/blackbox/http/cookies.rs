@@ -55,7 +55,7 @@ impl Jar {
         let stored = cookies.iter().filter(|cookie| !cookie.is_expired);
         pairs.extend(stored.map(|cookie| format!("{}={}", cookie.name, cookie.value)));
         if !pairs.is_empty()
-            && let Ok(value) = HeaderValue::from_str(&pairs.join("; "))
+            && let Ok(value) = HeaderValue::from_bytes(pairs.join("; ").as_bytes())
         {
             headers.insert(COOKIE, value);
         }

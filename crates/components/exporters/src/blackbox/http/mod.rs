@@ -213,7 +213,8 @@ async fn follow_redirects(
 fn request_headers(probe: &Probe<'_>, module: &Http) -> Result<HeaderMap, String> {
     let mut headers = module.request_headers()?;
     if let Some(hostname) = probe.hostname {
-        let host = HeaderValue::from_str(hostname).map_err(|_| "invalid parameter `hostname`".to_owned())?;
+        let host = HeaderValue::from_bytes(hostname.as_bytes())
+            .map_err(|_| "invalid parameter `hostname`".to_owned())?;
         headers.insert(header::HOST, host);
     }
     headers.entry(header::USER_AGENT).or_insert(HeaderValue::from_static(USER_AGENT));
@@ -273,7 +274,7 @@ fn referer(previous: &Uri, next: &Uri) -> Option<HeaderValue> {
         return None;
     }
     let host = previous.authority()?.as_str().rsplit('@').next()?;
-    HeaderValue::from_str(&format!("{scheme}://{host}{}", previous.path_and_query()?)).ok()
+    HeaderValue::from_bytes(format!("{scheme}://{host}{}", previous.path_and_query()?).as_bytes()).ok()
 }
 
 /// Parses the three date formats of HTTP (RFC 9110, 5.6.7) to Unix time. As in Go, and unlike in
@@ -282,7 +283,7 @@ fn parse_date(text: &str) -> Option<i64> {
     let date = text.split_whitespace().skip(1).collect::<Vec<_>>().join(" ");
     let formats = ["%d %b %Y %H:%M:%S GMT", "%d-%b-%y %H:%M:%S GMT", "%b %d %H:%M:%S %Y"];
     let time = formats.into_iter().find_map(|format| DateTime::strptime(format, &date).ok())?;
-    Some(time.to_zoned(TimeZone::UTC).ok()?.timestamp().as_second())
+    Some(time.to_zoned_datetime(TimeZone::UTC).ok()?.timestamp().as_second())
 }
 
 /// Reads the response and validates it against the module.

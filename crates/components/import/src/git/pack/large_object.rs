@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::io::{self, BufRead as _, BufReader, Read as _};
 use std::path::Path;
 
+use flate2::bufread::ZlibDecoder;
 use gix::ObjectId;
 use gix::odb::pack::index::File as Index;
-use gix::zlib::Decompress;
 
-use super::{Base, HASH_KIND, Inflater, Offset, Pack};
+use super::{Base, HASH_KIND, Offset, Pack};
 use crate::git::scratch::{Content, Scratch, corrupt};
 
 /// The maximum number of deltas between an object and a whole one. Git creates at most 4,095.
@@ -41,7 +41,7 @@ pub(in crate::git) fn read_large_object(
             }
 
             let index = Index::at(&path, HASH_KIND).map_err(io::Error::other)?;
-            if let Some(offset) = find(&index, id) {
+            if let Some(offset) = find(&index, id)? {
                 return read_packed(&path.with_extension("pack"), &index, offset, scratch);
             }
         }
@@ -49,14 +49,16 @@ pub(in crate::git) fn read_large_object(
     Err(corrupt(&format!("the object {id} is missing")))
 }
 
-fn find(index: &Index, id: ObjectId) -> Option<Offset> {
-    index.lookup(id).map(|position| Offset(index.pack_offset_at_index(position)))
+fn find(index: &Index, id: ObjectId) -> io::Result<Option<Offset>> {
+    index
+        .lookup(id)
+        .map(|position| index.pack_offset_at_index(position).map(Offset).map_err(io::Error::other))
+        .transpose()
 }
 
 fn read_loose(path: &Path, scratch: &Scratch) -> io::Result<Content> {
-    let mut zlib = Decompress::new();
     let input = BufReader::new(File::open(path)?);
-    let mut object = BufReader::new(Inflater { input, zlib: &mut zlib });
+    let mut object = BufReader::new(ZlibDecoder::new(input));
 
     let mut header = Vec::new();
     object.by_ref().take(MAX_LOOSE_HEADER_BYTES).read_until(0, &mut header)?;
@@ -79,7 +81,7 @@ fn read_packed(path: &Path, index: &Index, mut offset: Offset, scratch: &Scratch
         deltas.push(offset);
         offset = match base {
             Base::Offset(offset) => offset,
-            Base::Id(id) => find(index, id).ok_or_else(|| corrupt("the base of a delta is missing"))?,
+            Base::Id(id) => find(index, id)?.ok_or_else(|| corrupt("the base of a delta is missing"))?,
         };
     }
 

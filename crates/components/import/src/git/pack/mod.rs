@@ -8,19 +8,19 @@ mod index;
 mod large_object;
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read, Seek as _, SeekFrom};
+use std::io::{self, BufReader, Read, Seek as _, SeekFrom};
 use std::path::Path;
 
+use flate2::bufread::ZlibDecoder;
 use gix::ObjectId;
 use gix::odb::pack::data::Entry;
 use gix::odb::pack::data::entry::Header;
-use gix::zlib::Decompress;
 
 use super::scratch::{Content, Scratch, corrupt};
 pub(super) use index::write_index;
 pub(super) use large_object::read_large_object;
 
-const HASH_KIND: gix::hash::Kind = gix::hash::Kind::Sha1;
+pub(super) const HASH_KIND: gix::hash::Kind = gix::hash::Kind::Sha1;
 
 /// The position of an entry in its pack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -51,12 +51,11 @@ impl Base {
 /// An open pack.
 struct Pack {
     file: BufReader<File>,
-    zlib: Decompress,
 }
 
 impl Pack {
     fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { file: BufReader::new(File::open(path)?), zlib: Decompress::new() })
+        Ok(Self { file: BufReader::new(File::open(path)?) })
     }
 
     /// Reads the header of an entry. Returns it with a reader for the entry's decompressed data.
@@ -65,9 +64,7 @@ impl Pack {
         let entry = Entry::from_read(&mut self.file, offset, HASH_KIND.len_in_bytes())?;
 
         // One more byte than declared is enough to detect a false size.
-        self.zlib.reset();
-        let inflater = Inflater { input: &mut self.file, zlib: &mut self.zlib };
-        let data = inflater.take(entry.decompressed_size.saturating_add(1));
+        let data = ZlibDecoder::new(&mut self.file).take(entry.decompressed_size.saturating_add(1));
         Ok((entry, data))
     }
 
@@ -81,18 +78,6 @@ impl Pack {
     fn read_delta(&mut self, offset: Offset, base: &mut Content, scratch: &Scratch) -> io::Result<Content> {
         let (_, data) = self.entry(offset)?;
         delta::apply(&mut BufReader::new(data), base, scratch)
-    }
-}
-
-/// Decompresses one zlib stream, and leaves the data after it unread.
-struct Inflater<'a, R> {
-    input: R,
-    zlib: &'a mut Decompress,
-}
-
-impl<R: BufRead> Read for Inflater<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        gix::zlib::stream::inflate::read(&mut self.input, self.zlib, buffer)
     }
 }
 

@@ -128,7 +128,7 @@ impl Uploader {
         if bucket.starts_with('.') || bucket.contains(['/', '%', '~']) {
             return Err(format!("{bucket:?} is not a bucket name; use letters, digits, dots and hyphens"));
         }
-        let local = now.to_zoned(self.time_zone.clone());
+        let local = now.to_zoned_datetime(self.time_zone.clone());
         let partition = jiff::fmt::strtime::format(&settings.s3_partition_format, &local)
             .map_err(|error| format!("s3_partition_format: {error}"))?;
         let key = [
@@ -191,7 +191,9 @@ impl Uploader {
             ("x-amz-storage-class", settings.storage_class.as_str()),
             ("x-amz-acl", settings.acl.as_str()),
         ] {
-            if let Some(value) = HeaderValue::from_str(value).ok().filter(|value| !value.is_empty()) {
+            if let Some(value) =
+                HeaderValue::from_bytes(value.as_bytes()).ok().filter(|value| !value.is_empty())
+            {
                 headers.insert(name, value);
             }
         }

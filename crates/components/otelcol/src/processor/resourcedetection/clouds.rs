@@ -45,7 +45,7 @@ impl MetadataClient {
         let mut request = Request::new(Full::<Bytes>::default());
         *request.method_mut() = method;
         *request.uri_mut() = url.parse().map_err(|error| format!("{url}: {error}"))?;
-        let value = HeaderValue::from_str(header.1).map_err(|error| error.to_string())?;
+        let value = HeaderValue::from_bytes(header.1.as_bytes()).map_err(|error| error.to_string())?;
         *request.headers_mut() = HeaderMap::from_iter([(HeaderName::from_static(header.0), value)]);
         let response = self.client.send(request).await.map_err(net::classified)?;
         if response.status() != StatusCode::OK {

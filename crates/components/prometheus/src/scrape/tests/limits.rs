@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use model::flow::Consume as _;
 use model::source_state::{self, SourceId};
 use model::{Batch, LayoutBuilder, Slot};
 

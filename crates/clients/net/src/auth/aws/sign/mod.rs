@@ -67,7 +67,7 @@ pub(crate) fn sign(request: &mut Parts, body: &[u8], keys: &Keys, scope: &Scope<
         .identity(&identity)
         .region(scope.region)
         .name(scope.service)
-        .time(scope.time.into())
+        .time(scope.time.try_into().map_err(|error: jiff::Error| error.to_string())?)
         .settings(settings(scope.service))
         .build()
         .map_err(|error| error.to_string())?;

@@ -86,7 +86,9 @@ fn write_os_release(text: &str, out: &mut Page) -> io::Result<()> {
             .add(&labels, version);
     }
     if let Ok(end) = field("support_end").parse::<jiff::civil::Date>() {
-        let end = end.to_zoned(jiff::tz::TimeZone::UTC).map_err(|error| invalid_data(&error.to_string()))?;
+        let end = end
+            .to_zoned_datetime(jiff::tz::TimeZone::UTC)
+            .map_err(|error| invalid_data(&error.to_string()))?;
         let help = "Unix time at which support for the operating system ends.";
         out.gauge("node_os_support_end_timestamp_seconds", help)
             .add_unlabeled(end.timestamp().as_second() as f64);
@@ -98,7 +100,7 @@ pub fn time(host: &mut Host, out: &mut Page) -> io::Result<()> {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     out.gauge("node_time_seconds", "System time in seconds since the Unix epoch.")
         .add_unlabeled(now.as_secs_f64());
-    let zoned = jiff::Zoned::now();
+    let zoned = jiff::ZonedDateTime::now();
     let zone = zoned.strftime("%Z").to_string();
     out.gauge("node_time_zone_offset_seconds", "Offset of the system time zone from UTC, in seconds.")
         .add(&[("time_zone", &zone)], f64::from(zoned.offset().seconds()));

@@ -150,7 +150,7 @@ async fn time_has_the_system_clock_and_its_sources() {
     let time = samples.remove("node_time_seconds{}").unwrap();
     assert!((before..=now()).contains(&time), "{time}");
 
-    let zone = jiff::Zoned::now();
+    let zone = jiff::ZonedDateTime::now();
     let expected = format!(
         "node_time_zone_offset_seconds{{time_zone=\"{}\"}} {}\n\
          node_time_clocksource_available_info{{device=\"0\",clocksource=\"tsc\"}} 1\n\
