@@ -1,6 +1,9 @@
 //! Writes string and character literals.
 
 use std::fmt::Write as _;
+use std::sync::LazyLock;
+
+use regex::Regex;
 
 use super::LETTER_ESCAPES;
 
@@ -57,8 +60,9 @@ fn push_escape(character: char, out: &mut String) {
     };
 }
 
-/// Go's `unicode.IsPrint` for a non-ASCII character, in Rust's version of Unicode. `escape_debug` has the
-/// same definition, except that it also escapes a combining mark at the start of a string.
+/// Go's `unicode.IsPrint` for a non-ASCII character.
 fn is_printable(character: char) -> bool {
-    format!("a{character}").escape_debug().count() == 2
+    static PRINTABLE: LazyLock<Option<Regex>> = LazyLock::new(|| Regex::new(r"[\pL\pM\pN\pP\pS]").ok());
+
+    PRINTABLE.as_ref().is_some_and(|class| class.is_match(character.encode_utf8(&mut [0; 4])))
 }
