@@ -283,11 +283,6 @@ fn describe_error(error: &ScanError) -> String {
         | ErrorKind::InvalidTrailingSingleQuotedScalar => {
             "only a comment may follow a value, with a space before its `#`"
         }
-        ErrorKind::InvalidQuotedScalarIndent
-        | ErrorKind::InvalidFlowScalarIndent
-        | ErrorKind::InvalidIndentation => {
-            "indent the continuation lines of a value further than its key or dash"
-        }
         _ => return error.to_string(),
     };
 

@@ -208,14 +208,17 @@ fn removed_labels_are_not_restored() {
 }
 
 #[test]
-fn invalid_yaml_that_go_tolerates_gets_a_remedy() {
-    for (text, remedy) in [
-        ("metrics_path: \"/m\"# comment", "a space before its `#`"),
-        ("params:\n  match[]:\n    - '{a=\"b\",\n    c=\"d\"}'", "indent the continuation lines"),
-    ] {
-        let error = yaml::read(text).unwrap_err();
-        assert!(error.contains(remedy), "{error}");
-    }
+fn comment_without_a_space_gets_a_remedy() {
+    let error = yaml::read("metrics_path: \"/m\"# comment").unwrap_err();
+
+    assert!(error.contains("a space before its `#`"), "{error}");
+}
+
+#[test]
+fn continuation_lines_need_no_indentation_as_in_go() {
+    let read = |text| yaml::write(&yaml::read(text).unwrap());
+
+    assert_eq!(read("match:\n  - '{a=\"b\",\n  c=\"d\"}'"), read("match: ['{a=\"b\", c=\"d\"}']"));
 }
 
 #[test]
