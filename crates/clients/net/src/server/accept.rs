@@ -222,11 +222,12 @@ impl Connection {
         let io = TokioIo::new(TimeoutStream::new(stream, settings.timeouts, activity.clone()));
         let read_timeout = settings.timeouts.read;
         let service_metrics = metrics.clone();
+        let service_activity = activity.clone();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             if peer_address != NO_ADDRESS {
                 request.extensions_mut().insert(Peer(peer_address));
             }
-            let request_guards = (activity.begin(), usage.begin_request());
+            let request_guards = (service_activity.begin(), usage.begin_request());
             let handler = handler.clone();
             let metrics = service_metrics.clone();
             async move {
@@ -250,10 +251,10 @@ impl Connection {
                 connection.await
             }
         };
+        if activity.is_request_overdue() || outcome.as_ref().is_err_and(|error| is_timeout(&**error)) {
+            metrics.aborted(AbortReason::Timeout);
+        }
         if let Err(error) = outcome {
-            if is_timeout(&*error) {
-                metrics.aborted(AbortReason::Timeout);
-            }
             tracing::debug!(%peer_address, %error, "connection ended");
         }
     }

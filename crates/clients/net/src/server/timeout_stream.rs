@@ -4,7 +4,7 @@
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -20,6 +20,7 @@ pub(super) struct Activity {
     /// The reader to wake when a request ends. The idle timeout starts then, and nothing else would poll the
     /// socket.
     reader: AtomicWaker,
+    is_request_overdue: AtomicBool,
 }
 
 impl Activity {
@@ -28,6 +29,11 @@ impl Activity {
         self.started.fetch_add(1, Relaxed);
         self.running.fetch_add(1, Relaxed);
         ActiveRequest(self.clone())
+    }
+
+    /// Returns whether the read timeout has expired. hyper reports no error if the client has sent nothing.
+    pub fn is_request_overdue(&self) -> bool {
+        self.is_request_overdue.load(Relaxed)
     }
 }
 
@@ -118,6 +124,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for TimeoutStream<S> {
                 Poll::Pending
             }
             Poll::Pending if this.read_deadline.as_mut().poll(cx).is_ready() => {
+                this.activity.is_request_overdue.store(this.is_receiving, Relaxed);
                 Poll::Ready(Err(timed_out(if this.is_receiving {
                     "timed out reading the request"
                 } else {
