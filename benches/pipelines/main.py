@@ -1,7 +1,7 @@
 """Measures whole pipelines beside Alloy, vmagent and Prometheus on Linux. Start it with `run`.
 
 The agents of a case run concurrently on equal input. Everything is on loopback. The exit code is 1 if an agent
-failed or fell behind. docs/performance.md describes the method.
+failed or fell behind.
 """
 
 import argparse

@@ -1,6 +1,8 @@
 """Measures tail sampling, span metrics and service graphs in a cluster on Linux. Start it with `run`.
 
-docs/performance.md describes the method.
+A trace has five spans in three services. Only the last can have an error, and the policy keeps those traces. Each new
+connection goes to a random ready node. An error trace is whole if all five spans arrive. Calls, histogram counts and
+edges are compared with the created spans, both by `increase()` and by the differences between all stored samples.
 """
 
 import argparse
