@@ -47,12 +47,15 @@ store() { # FILE MEDIA_TYPE
 }
 
 populate() { # ROOT BINARY
-	local root=$1 binary=$2 library certificates=/usr/share/ca-certificates/mozilla
+	local root=$1 binary=$2 libc library certificates=/usr/share/ca-certificates/mozilla
 	install -D "$binary" "$root$program"
 	[ ${#licenses[@]} = 0 ] || install -D -m 644 -t "$root/usr/share/licenses/collector" "${licenses[@]}"
 	# Release binaries are static, but the end-to-end suite also uses local builds.
 	if [[ $(readelf --program-headers "$binary") = *' INTERP '* ]]; then
-		for library in $(ldd "$binary" | grep -o '/[^ ]*'); do install -D "$library" "$root$library"; done
+		# The image has no ld.so.cache, so a library from another prefix is found only next to libc.
+		libc=$(ldd "$binary" | awk '/libc[.].* => / { print $3 }')
+		for library in $(ldd "$binary" | awk '/ => / { print $3 }'); do install -D -t "$root${libc%/*}" "$library"; done
+		for library in $(ldd "$binary" | awk '$1 ~ /^\// { print $1 }'); do install -D "$library" "$root$library"; done
 	fi
 	install -d "$root"/{etc/ssl/certs,home,usr/share,var/lib}
 	if [ "$config" = "$alloy_config" ]; then
