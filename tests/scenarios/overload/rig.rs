@@ -144,9 +144,15 @@ impl Rig {
         }
     }
 
-    /// Waits until there is no problem and no pressure.
+    /// Waits until there is no pressure, and no problem except for losses that have ended. Those stay listed
+    /// for half an hour.
     pub async fn recover(&self) {
-        self.wait_for_problems("there are no problems", <[_]>::is_empty).await;
+        let is_past_loss = |problem: &serde_json::Value| {
+            let last_loss = problem["loss"]["lastMs"].as_u64().map(Duration::from_millis);
+            last_loss.is_some_and(|time| time + OVERLOAD_DURATION < std::time::UNIX_EPOCH.elapsed().unwrap())
+        };
+
+        self.wait_for_problems("there are no problems", |problems| problems.iter().all(is_past_loss)).await;
         self.assert_progress().await;
     }
 
