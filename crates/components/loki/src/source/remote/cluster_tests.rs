@@ -376,15 +376,39 @@ async fn each_node_reads_all_logs_for_a_destination_on_its_host() {
 
 #[tokio::test(start_paused = true)]
 async fn log_that_only_a_new_node_knows_is_read_from_its_start() {
-    let mut fixture = Fixture::new("hidden = 6");
-    let [_first, _second, third] = fixture.start_cluster().await;
-    third.crash();
-    run_for(15).await;
+    for (partial, complete) in
+        [("hidden = 6", DEFAULT), ("hidden = 6\nclustering { enabled = true }", ENABLED)]
+    {
+        let mut fixture = Fixture::new(partial);
+        let [_first, _second, third] = fixture.start_cluster().await;
+        third.crash();
+        run_for(15).await;
 
-    fixture.settings = DEFAULT;
-    let _new = fixture.start(4);
-    run_for(30).await;
-    assert!(fixture.most_repeats() <= COPY_LAG);
+        fixture.settings = complete;
+        let _new = fixture.start(4);
+        run_for(30).await;
+        assert!(fixture.most_repeats() <= COPY_LAG);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn log_whose_first_owner_read_nothing_is_read_from_its_start() {
+    for (undiscovered, settings) in
+        [("hidden = 12", DEFAULT), ("hidden = 12\nclustering { enabled = true }", ENABLED)]
+    {
+        let fixture = Fixture::new(undiscovered);
+        let nodes = fixture.start_cluster().await;
+        *nodes[1].pipeline.is_blocked.lock() = true;
+        nodes.iter().for_each(|node| node.update(settings));
+
+        // The node fails before its peers have copied a position.
+        sleep(Duration::from_millis(200)).await;
+        let [_first, second, _third] = nodes;
+        second.crash();
+
+        run_for(40).await;
+        assert_eq!(fixture.most_repeats(), 0, "{settings}");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::Handover;
+use cluster::{Handover, StartEvent};
 use model::flow::Downstream as _;
 use tail::Ledger;
 use tokio::task::JoinHandle;
@@ -43,6 +43,12 @@ pub(super) async fn hand_over(
     }
 
     handover.with_state(ledger.acknowledged().encode().into());
+}
+
+/// Returns the position that the previous owner has handed over. Without one, the stored position applies,
+/// or the log is read from its start: how long a node has owned a log does not show how much it has read.
+pub(super) fn received_cursor(start: &StartEvent) -> Option<Cursor> {
+    Cursor::parse(std::str::from_utf8(start.state.as_ref()?).ok()?)
 }
 
 /// Waits until all forwarded lines are durable, or until the deadline.

@@ -1,6 +1,5 @@
 //! Decides which logs this node follows in a cluster. Each log is a cluster key, and only the holder of its
-//! lease forwards lines. Five-second slots record until when a crashed node owned the log, for the case that
-//! its position is unknown.
+//! lease forwards lines.
 //!
 //! Without a `clustering` block, the cluster key also covers the sharing group and the log's labels. Nodes
 //! then exchange positions by that key, because a line that went elsewhere must not be skipped.
@@ -8,7 +7,7 @@
 use std::collections::HashMap;
 use std::future::pending;
 
-use cluster::ownership::{KeySpec, StartReason};
+use cluster::ownership::KeySpec;
 use cluster::slots::{SlotClock, SlotNumber};
 use cluster::{ClaimEvent, Claims, Clock, Cluster, KeyKind, Lease, StartEvent, StopEvent};
 use component::{Clustering, Setup, Sharing};
@@ -18,10 +17,6 @@ use super::handover::HANDOVER_ACK_TIMEOUT;
 use super::{Cursor, LogTarget};
 
 const SLOT_MS: u64 = 5_000;
-/// The period for which a crashed node's progress is unknown.
-const UNCERTAINTY_MS: u64 = SLOT_MS;
-/// The maximum time to detect that a node is dead.
-const FAILURE_DETECTION_MS: u64 = 30_000;
 /// The maximum number of positions that wait for the discovery of their log, which takes about 5 MB. Most
 /// belong to other groups by then, so all are removed. Those of active logs are reported again.
 const MAX_EARLY_POSITIONS: usize = 50_000;
@@ -40,8 +35,6 @@ pub(super) struct LogOwnership {
     early_positions: HashMap<u64, Cursor>,
     /// The log, its lease and its first slot on this node.
     leases: HashMap<u64, (String, Lease, SlotNumber)>,
-    /// When this node lost each log without a handover.
-    lost_at: HashMap<u64, u64>,
 }
 
 /// The permission to forward the lines of a log.
@@ -57,8 +50,8 @@ impl ForwardPermit {
         let now = self.clock.now().wall_ms;
         // The current slot, not the next one.
         let slot = self.slots.next_after(now).previous();
-        // The previous owner has stopped, so the lease suffices. Slots only record how long this node had
-        // the log, and a short-lived pod may be deleted before the first one begins.
+        // The previous owner has stopped, so the lease suffices. A short-lived pod may be deleted before
+        // the first slot begins.
         if slot < self.first_slot { self.lease.is_held() } else { self.lease.begin_shared(slot) }
     }
 }
@@ -87,7 +80,6 @@ impl LogOwnership {
             cluster_keys: HashMap::new(),
             early_positions: HashMap::new(),
             leases: HashMap::new(),
-            lost_at: HashMap::new(),
         }
     }
 
@@ -102,7 +94,6 @@ impl LogOwnership {
 
         self.keys = logs.iter().map(|log| (cluster_key(self.sharing, log), log.key.clone())).collect();
         self.cluster_keys = self.keys.iter().map(|(cluster_key, key)| (key.clone(), *cluster_key)).collect();
-        self.lost_at.retain(|key, _| self.keys.contains_key(key));
 
         let claims = self.claims.get_or_insert_with(|| cluster.claims(setup.id()));
         claims.set_kind(KeyKind::LogTarget);
@@ -181,41 +172,7 @@ impl LogOwnership {
     /// Removes a lease, and returns the key of its log unless that has another cluster key by now.
     pub fn release(&mut self, stop: &StopEvent) -> Option<String> {
         let (key, ..) = self.leases.remove(&stop.key)?;
-        match (&stop.handover, &self.claims) {
-            (None, Some(claims)) => self.lost_at.insert(stop.key, claims.clock().now().wall_ms),
-            _ => self.lost_at.remove(&stop.key),
-        };
         self.cluster_key(&key).is_none_or(|current| current == stop.key).then_some(key)
-    }
-
-    /// Returns where to start reading, or `None` to use the `local` position. A handover includes the
-    /// exact position, and after a crash `local` is a recent copy of it. Without such a copy, only the time
-    /// until which the previous owner had the log is known.
-    pub fn cursor(&self, start: &StartEvent, local: Option<Cursor>) -> Option<Cursor> {
-        if let Some(state) = &start.state {
-            // The previous owner may have started alone, with older positions than this node has stored.
-            let received = Cursor::parse(std::str::from_utf8(state).ok()?)?;
-            return local.is_none_or(|local| !local.is_after(&received)).then_some(received);
-        }
-        // In a group, the node that has left may never have read this log, so an estimate could skip lines.
-        if local.is_some() || self.sharing.is_grouped() {
-            return None;
-        }
-
-        let slots = self.claims.as_ref()?.slots(key_spec(start.key));
-        let owned_until = match (start.gap, &start.reason) {
-            (Some(gap), _) => slots.instant(start.first_slot.checked_sub(gap + 1)?),
-            (None, StartReason::Free { left: Some(_) }) => {
-                slots.instant(start.first_slot).saturating_sub(FAILURE_DETECTION_MS)
-            }
-            _ => return None, // no previous owner
-        };
-        // This node was the last owner and may have been lagging, so its own position is the most accurate.
-        if self.lost_at.get(&start.key).is_some_and(|lost_at| owned_until <= lost_at + SLOT_MS) {
-            return None;
-        }
-        let estimate = (owned_until.saturating_sub(UNCERTAINTY_MS) / 1000) as i64;
-        Some(Cursor::at(estimate))
     }
 
     pub fn permit(&self, key: &str) -> Option<ForwardPermit> {

@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::follower::Follower;
-use super::handover::{hand_over, wait_for_acks};
+use super::handover::{hand_over, received_cursor, wait_for_acks};
 use super::ownership::LogOwnership;
 use super::peer_positions::{PeerPositions, ReportedPositions};
 use super::position_store::{LogNames, PositionStore};
@@ -283,7 +283,10 @@ impl<R: Remote> RemoteSource<R> {
         }
 
         let Some(key) = self.ownership.acquire(&start) else { return };
-        if let Some(cursor) = self.ownership.cursor(&start, self.stored_cursor(&key)) {
+        // The previous owner may have started alone, with older positions than this node has stored.
+        if let Some(cursor) = received_cursor(&start)
+            && self.stored_cursor(&key).is_none_or(|stored| !stored.is_after(&cursor))
+        {
             self.draining.remove(&key); // its position is older
             self.positions.lock().set(&key, &cursor);
         }
