@@ -26,7 +26,7 @@ use crate::skipped::{ReadProblem, SkipReason, SkippedFile};
 use crate::slots::Slot;
 use crate::start::{last_line_offset, start_position};
 
-/// How long a renamed file is still read, because writers may keep it open.
+/// How long a rotated file must be idle before its last line is complete and it is retired.
 const ROTATION_GRACE: Duration = Duration::from_secs(10);
 /// The poll interval is the idle time divided by this, so a file that was idle for a minute is polled about
 /// once a second.
@@ -49,6 +49,8 @@ pub(crate) struct Follower {
     pub target_labels: Arc<TargetLabels>,
     /// The readers, from the oldest file to the current one.
     pub readers: VecDeque<FileReader>,
+    /// The last rotated file, while it is idle.
+    pub retired: Option<Box<FileReader>>,
     pub problem: Option<Box<ReadProblem>>,
     /// A problem with the current file's encoding or line endings.
     pub text_problem: Option<TextProblem>,
@@ -81,6 +83,7 @@ impl Follower {
             path,
             target_labels,
             readers: VecDeque::with_capacity(1),
+            retired: None,
             problem: None,
             text_problem: None,
             skipped: None,
@@ -176,6 +179,7 @@ impl Follower {
     /// Polls the path.
     pub fn poll(&mut self, index: &mut PositionIndex, options: &Options, now: Instant) {
         self.is_missing = false;
+        self.poll_retired(index, now);
         let result = match platform::fs::stat(&*self.path) {
             Ok(metadata) if metadata.is_file() => match self.check_file(&metadata, index, options, now) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {
@@ -629,14 +633,14 @@ impl Follower {
             is_compressed || (is_past_grace && (reader.is_deleted() || (has_next && !is_last)))
         };
         self.has_more = false;
-        let last = self.readers.len().saturating_sub(1);
+        let mut last = self.readers.len().saturating_sub(1);
         let mut newest = 0;
         let idle_time = now.saturating_duration_since(self.last_growth);
         let is_idle = options.partial_line_timeout.is_some_and(|timeout| idle_time >= timeout);
         for (position, reader) in self.readers.iter_mut().enumerate() {
             // Files that are read in one round must not share timestamps, or Loki drops their equal lines.
             reader.mark.newest_time = reader.mark.newest_time.max(newest);
-            let previous_offset = reader.offset;
+            let (previous_offset, was_at_end) = (reader.offset, reader.at_end);
             let has_partial_line = reader.at_end && reader.offset < reader.last_stat.0;
             let is_finished = is_finished(reader, position < last) || (is_idle && has_partial_line);
             if let Err(error) =
@@ -657,26 +661,38 @@ impl Follower {
             if reader.offset > previous_offset {
                 self.last_read = round.now;
                 self.last_growth = now;
+                if was_at_end && let Some(rotated_at) = &mut reader.rotated_at {
+                    *rotated_at = now;
+                }
             }
             self.has_more = !reader.at_end;
             if self.has_more {
                 break;
             }
         }
-        let mut remaining = self.readers.len();
-        while let Some(first) = self.readers.front_mut()
-            && is_finished(first, remaining > 1)
-            && first.at_end
-            && first.is_acknowledged()
+
+        // A file that is still written does not keep the later ones open.
+        let mut position = 0;
+        while let Some(reader) = self.readers.get_mut(position)
+            && reader.at_end
         {
-            first.mark.is_done = true;
-            first.update_position(&mut index.positions);
-            if is_compressed {
-                self.skipped.get_or_insert_with(|| skipped_archive(first, SkipReason::Finished));
+            if !is_finished(reader, position < last) || !reader.is_acknowledged() {
+                position += 1;
+                continue;
             }
-            self.readers.pop_front();
+            reader.update_position(&mut index.positions);
+            if is_compressed {
+                self.skipped.get_or_insert_with(|| skipped_archive(reader, SkipReason::Finished));
+            }
+            if let Some(reader) = self.readers.remove(position) {
+                self.retire(reader, index, options);
+            }
             self.readers.shrink_to(1);
-            remaining -= 1;
+            last = last.saturating_sub(1);
+        }
+        // Without a later file, a resumed one would be taken for the current one.
+        if self.readers.is_empty() {
+            self.close_retired(index);
         }
     }
 }

@@ -32,6 +32,7 @@ mod quiet_tests;
 mod races;
 mod reader;
 mod recovery;
+mod retired;
 mod rewind;
 mod rounds;
 mod skipped;

@@ -454,6 +454,97 @@ fn renamed_file_is_read_until_a_new_file_appears() {
     assert_eq!(fixture.sink.lines().len(), 15);
 }
 
+/// Lets `seconds` pass, in which all lines are acknowledged.
+fn run_for(fixture: &mut Fixture, seconds: u64) {
+    for _ in 0..seconds.div_ceil(2) {
+        fixture.poll_until_idle();
+        fixture.sink.acknowledge();
+    }
+}
+
+#[test]
+fn writer_that_keeps_the_renamed_file_open_loses_nothing() {
+    for (has_new_lines, includes_rotated) in [(false, false), (true, false), (true, true)] {
+        let mut fixture = Fixture::new();
+        fixture.includes_rotated = includes_rotated;
+        fixture.append("a\n");
+        run_for(&mut fixture, 2);
+        fixture.rotate_by_rename();
+        fixture.append(if has_new_lines { "new\n" } else { "" });
+
+        for line in ["b\n", "c\n"] {
+            for _ in 0..6 {
+                fixture.discover();
+                run_for(&mut fixture, 10);
+            }
+            fixture.append_to("app.log.1", line);
+        }
+        run_for(&mut fixture, 12);
+        fixture.kill();
+        fixture.append_to("app.log.1", "d\n");
+        run_for(&mut fixture, 4);
+
+        let mut lines = fixture.sink.lines();
+        lines.retain(|line| line != "new");
+        assert_eq!(lines, ["a", "b", "c", "d"], "{has_new_lines} {includes_rotated}");
+        assert_eq!(fixture.sink.lines().len(), 4 + usize::from(has_new_lines));
+    }
+}
+
+#[test]
+fn writer_that_never_reopens_its_file_is_followed_through_further_rotations() {
+    let mut fixture = Fixture::new();
+    fixture.append("a\n");
+    for _ in 0..3 {
+        run_for(&mut fixture, 30);
+        fixture.rotate_by_rename();
+        fixture.append("");
+    }
+    run_for(&mut fixture, 30);
+
+    fixture.append_to("app.log.3", "b\n");
+    run_for(&mut fixture, 12);
+    assert_eq!(fixture.sink.lines(), ["a", "b"]);
+}
+
+#[test]
+fn line_that_is_written_in_parts_to_a_renamed_file_stays_whole() {
+    let mut fixture = Fixture::new();
+    fixture.append("a\n");
+    run_for(&mut fixture, 2);
+    fixture.rotate_by_rename();
+    fixture.append("");
+
+    fixture.append_to("app.log.1", "sp");
+    for _ in 0..10 {
+        run_for(&mut fixture, 4);
+        fixture.append_to("app.log.1", "lit\nsp");
+    }
+    run_for(&mut fixture, 2);
+    assert_eq!(fixture.sink.lines()[1..], ["split"; 10]);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn renamed_file_is_closed_after_the_next_rotation_or_its_deletion() {
+    let open_files = |fixture: &Fixture| {
+        let links = std::fs::read_dir("/proc/self/fd").unwrap();
+        let targets = links.filter_map(|link| std::fs::read_link(link.ok()?.path()).ok());
+        targets.filter(|target| target.starts_with(fixture.log().parent().unwrap())).count()
+    };
+    let mut fixture = Fixture::new();
+    for _ in 0..4 {
+        fixture.rotate_by_rename();
+        fixture.append_to("app.log", "line\n");
+        run_for(&mut fixture, 20);
+    }
+    assert_eq!(open_files(&fixture), 2);
+
+    std::fs::remove_file(fixture.file("app.log.1")).unwrap();
+    run_for(&mut fixture, 12);
+    assert_eq!(open_files(&fixture), 1);
+}
+
 #[test]
 fn last_line_of_deleted_file_arrives_after_target_removal() {
     let mut fixture = Fixture::new();
