@@ -159,4 +159,4 @@ pub use syntax_derive::{Block, BlockEnum, Object};
 pub use value::{
     Array, CallError, Capsule, Function, LazyItems, Number, Object, OptionalSecret, Secret, Segment, Value,
 };
-pub use yaml::{from_yaml, from_yaml_config};
+pub use yaml::{Untyped, from_yaml, from_yaml_config};

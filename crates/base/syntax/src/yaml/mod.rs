@@ -11,7 +11,7 @@ use serde_saphyr::{
 };
 
 use self::nulls::Lookahead;
-pub(crate) use self::untyped::Untyped;
+pub use self::untyped::Untyped;
 
 /// Parses the first document. Returns `None` if it is empty.
 ///

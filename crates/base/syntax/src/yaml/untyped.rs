@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 /// Deserializes like a [`Value`], except that an integer beyond 64 bits becomes a float, as in Go.
 #[derive(Default)]
-pub(crate) struct Untyped(pub Value);
+pub struct Untyped(pub Value);
 
 impl<'de> Deserialize<'de> for Untyped {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

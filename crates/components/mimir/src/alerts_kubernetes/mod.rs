@@ -138,9 +138,10 @@ impl Arguments {
 
     /// Parses the base configuration. Errors do not quote it, because it contains secrets.
     fn global(&self) -> Result<Value, String> {
-        let global: Option<Value> = syntax::from_yaml(self.global_config.expose())
+        let global: Option<syntax::Untyped> = syntax::from_yaml(self.global_config.expose())
             .map_err(|_| "global_config is not valid YAML".to_owned())?;
         global
+            .map(|global| global.0)
             .filter(|global| global["route"]["receiver"].is_string())
             .ok_or_else(|| "global_config must have a route with a receiver".to_owned())
     }

@@ -123,3 +123,21 @@ async fn changed_secret_applies_before_next_sync() {
     }
     running.stop().await;
 }
+
+#[tokio::test]
+async fn global_config_may_have_integers_beyond_64_bits() {
+    let api = ApiServer::start().await;
+    install(&api, "v1alpha1", "alertmanagerconfigs", "AlertmanagerConfig");
+    let (url, received) = mimir().await;
+    let body = format!(
+        "address = \"{url}\"\nclient {{\napi_server = \"{}\"\n}}\n\
+         global_config = `{{route: {{receiver: a}}, receivers: [{{name: a, id: 123456789012345678901234}}]}}`",
+        api.url()
+    );
+
+    let running =
+        RunningComponent::start(mimir_components::COMPONENTS, "mimir.alerts.kubernetes", &body).unwrap();
+    until("the configuration to be uploaded", || received.lock().is_some()).await;
+    assert!(received.lock().as_ref().unwrap()["config"]["receivers"][0]["id"].is_number());
+    running.stop().await;
+}

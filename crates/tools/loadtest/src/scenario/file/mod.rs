@@ -61,7 +61,8 @@ pub fn read(path: &Path) -> Result<Scenario, ScenarioError> {
 ///
 /// Returns all problems found.
 pub fn parse(file: &str, text: &str) -> Result<Scenario, ScenarioError> {
-    let options = serde_saphyr::options! { with_snippet: false };
+    let options =
+        serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true, null_as_string: true };
     let scenario_error = |problems| ScenarioError { file: file.to_owned(), problems };
     let parsed: ScenarioFile = serde_saphyr::from_str_with_options(text, options)
         .map_err(|error| scenario_error(vec![problem(&error)]))?;

@@ -106,6 +106,14 @@ fn minimal_file_uses_defaults() {
     assert_eq!(single_step.length(), SECS(10 + 15 + 8), "long enough to observe the step");
 }
 
+#[test]
+fn quoted_numbers_and_empty_collections_are_accepted() {
+    let text = "cluster:\n  nodes: '4'\n  arguments:\n  environment:\ntargets:\nsteps:\n";
+    let scenario = parse("x.yaml", text).unwrap();
+
+    assert_eq!((scenario.nodes(), scenario.steps.len()), (4, 0));
+}
+
 /// Returns the error message for a file, with one line per problem.
 fn error_message(text: &str) -> String {
     parse("x.yaml", text).unwrap_err().to_string()
