@@ -6,8 +6,7 @@ use super::Report;
 use super::expression::Concatenation;
 use super::yaml::{Node, Value};
 
-/// Converts strings with variables to expressions: `${HOST}:4317` becomes `coalesce(sys.env("HOST"), "") +
-/// ":4317"`.
+/// Converts strings with variables to expressions: `${HOST}:4317` becomes `sys.env("HOST") + ":4317"`.
 pub fn convert_variables(node: &mut Node) {
     match &mut node.value {
         Value::Scalar(text, _) => {
@@ -108,9 +107,11 @@ pub fn value_or(value: Option<String>, default: &str) -> String {
     value.filter(|value| !value.is_empty()).unwrap_or_else(|| default.to_owned())
 }
 
-/// Returns the expression that reads a variable at run time.
+/// Returns the expression that reads a variable at run time. Only a default suppresses the warning about an
+/// unset variable.
 pub fn lookup(name: &str, default: &str) -> String {
-    format!("coalesce(sys.env({}), {})", quoted(name), quoted(default))
+    let value = format!("sys.env({})", quoted(name));
+    if default.is_empty() { value } else { format!("coalesce({value}, {})", quoted(default)) }
 }
 
 /// Replaces each variable in a file with the text that `replacement` returns for its name and default.
@@ -182,9 +183,9 @@ mod tests {
     fn variables_become_expressions() {
         for (text, expected) in [
             ("plain $1 $$2", None),
-            ("${A}", Some("coalesce(sys.env(\"A\"), \"\")")),
+            ("${A}", Some("sys.env(\"A\")")),
             ("${A:-b}:1", Some("coalesce(sys.env(\"A\"), \"b\") + \":1\"")),
-            ("a$$${A}", Some("\"a$\" + coalesce(sys.env(\"A\"), \"\")")),
+            ("a$$${A}", Some("\"a$\" + sys.env(\"A\")")),
             ("${open", None),
             ("${1}:80", None),
             ("${A:-{b=c}}", Some("coalesce(sys.env(\"A\"), \"{b=c}\")")),

@@ -24,7 +24,7 @@ fn credentials_are_read_at_run_time() {
          remote_write: [{endpoint: 't:443', basic_auth: {username: u, password: SECRET}}]",
     );
 
-    let lookup = format!("coalesce(sys.env(\"{VARIABLE}\"), \"\")");
+    let lookup = format!("sys.env(\"{VARIABLE}\")");
     assert!(!text.contains(&std::env::var(VARIABLE).unwrap()), "{text}");
     assert_contains_all(
         &text,

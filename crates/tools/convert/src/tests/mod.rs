@@ -414,10 +414,7 @@ fn variables_in_stages_require_expand_env() {
         "{report:?}"
     );
     let (text, report) = converted_with(Format::Promtail, file, "-config.expand-env=true");
-    assert!(
-        text.contains("zone = coalesce(sys.env(\"ZONE\"), \"\")") && !report.concat().contains("ZONE"),
-        "{text}"
-    );
+    assert!(text.contains("zone = sys.env(\"ZONE\")") && !report.concat().contains("ZONE"), "{text}");
 }
 
 #[test]
