@@ -573,9 +573,9 @@ impl Drop for Source {
 }
 
 /// Returns whether a scraper may have generated the batch. A target can expose any number of series with the
-/// same names, but `scrape_failure_reason` is alone in its batch. The origin of pushed series is unknown.
+/// same names, but `scrape_failure_reason` is alone in its batch. A pushed batch has no slot.
 fn may_be_report(batch: &Batch) -> bool {
-    batch.len() == 1 || batch.slot.is_none_or(|slot| slot.part == SlotPart::Report)
+    batch.slot.is_some_and(|slot| batch.len() == 1 || slot.part == SlotPart::Report)
 }
 
 /// Returns whether the batch has the staleness marker for `up` that follows the removal of a target. The

@@ -114,6 +114,15 @@ async fn only_generated_report_series_bypass_the_budget() {
 }
 
 #[tokio::test]
+async fn pushed_series_with_the_names_of_a_report_count() {
+    let harness = Harness::new("max_series = 1");
+    let pushed = |text| Batch { slot: None, ..scraped(text) };
+
+    assert_eq!(harness.send(pushed("up/x scrape_series_added/x")), "up");
+    assert_eq!(harness.send(pushed("scrape_failure_reason/x")), "");
+}
+
+#[tokio::test]
 async fn unchanged_input_yields_the_same_layout_and_the_right_values() {
     let harness = Harness::new("max_series = 1");
     let batch = scraped("a/x b/x | c");
