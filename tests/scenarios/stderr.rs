@@ -8,6 +8,7 @@ use bytes::Bytes;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::logs::api_source_config;
+use crate::support::push_collector::PushCollector;
 use crate::support::{TIMEOUT, collector, free_port, get, wait_until};
 
 /// A collector that logs every pushed line to a pipe.
@@ -94,4 +95,26 @@ async fn final_log_lines_reach_a_working_pipe() {
     piped.stop().await;
     let log = reader.join().unwrap().unwrap();
     assert!(log.contains("msg=listening") && log.contains("msg=stopped"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn malformed_otlp_is_logged_with_its_cause() {
+    let port = free_port();
+    let collector = PushCollector::start(&format!(
+        "otelcol.receiver.otlp \"in\" {{\nhttp {{ endpoint = \"127.0.0.1:{port}\" }}\n\
+         output {{ traces = [otelcol.exporter.otlphttp.out.input] }}\n}}\notelcol.exporter.otlphttp \"out\" {{\nclient {{ endpoint = \"http://127.0.0.1:{}\" }}\n}}\n",
+        free_port()
+    ))
+    .await;
+
+    let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+    let request = http::Request::post(format!("http://127.0.0.1:{port}/v1/traces"));
+    let request = request.header("content-type", "application/json").body(Bytes::from("{").into()).unwrap();
+    assert_eq!(client.send(request).await.unwrap().status(), 400);
+
+    let is_logged = || {
+        let log = collector.log_tail();
+        log.lines().any(|line| line.contains("received an invalid message") && line.contains("error="))
+    };
+    wait_until("the request is logged", TIMEOUT, async || is_logged()).await;
 }

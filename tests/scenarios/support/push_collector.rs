@@ -32,6 +32,11 @@ impl PushCollector {
         self.root.path()
     }
 
+    /// The end of its log.
+    pub fn log_tail(&self) -> String {
+        self.process.log_tail()
+    }
+
     /// Sends SIGKILL and waits for the process to exit.
     pub async fn kill(&self) {
         self.process.signal(Signal::Kill);

@@ -16,7 +16,7 @@ use push_source::{ACK_TIMEOUT, PendingRequest, RequestKey, Unstored};
 use push_source::{Listener, Push, PushState, Rejection, WorkingMemory};
 
 use super::grpc::Code;
-use super::invalid_input::{InvalidCounter, InvalidReason};
+use super::invalid_input::InvalidCounter;
 use super::item_counters::{self, Outcome};
 use super::partial::{Decoded, SkippedItems};
 use crate::auth::Handler;
@@ -311,11 +311,7 @@ impl TransportOptions {
                 Ok((read(&parts.headers, message)?, working))
             })
             .await
-            .inspect_err(|rejection| {
-                state
-                    .invalid
-                    .add(InvalidReason::Malformed, matches!(rejection, Rejection::Malformed(_)).into());
-            })?;
+            .inspect_err(|rejection| state.invalid.report_rejection(rejection))?;
 
         let items = telemetry.items();
         if items == 0
@@ -333,9 +329,6 @@ impl TransportOptions {
 
         // A rejected request is retried, so its invalid items are counted only now.
         skipped.report(&state.invalid);
-        if let Some(error) = &skipped.first_error {
-            tracing::debug!(component_id = &*push_state.id, error, "skipped invalid items of a request");
-        }
         Ok(skipped)
     }
 

@@ -1,8 +1,16 @@
-//! Counts the input that a receiver skips, splits or forwards unparsed, by cause.
+//! Counts and logs the input that a receiver skips, splits or forwards unparsed, by cause.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use component::Setup;
+use parking_lot::Mutex;
 use prometheus::{Error, IntCounterVec};
+use push_source::Rejection;
 use self_metrics::{AccountEntry, LossCause, items};
+
+/// The minimum time between two warnings of a receiver.
+const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What is wrong with a message or a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +41,11 @@ impl InvalidReason {
 
 /// The counter `collector_receiver_invalid_messages_total` of one receiver.
 #[derive(Clone)]
-pub struct InvalidCounter(IntCounterVec);
+pub struct InvalidCounter {
+    counters: IntCounterVec,
+    component_id: Arc<str>,
+    last_warning: Arc<Mutex<Option<Instant>>>,
+}
 
 impl InvalidCounter {
     /// Registers the counter.
@@ -49,18 +61,48 @@ impl InvalidCounter {
         for reason in InvalidReason::ALL {
             counters.with_label_values(&[reason.label()]);
         }
-        Ok(Self(counters))
+        Ok(Self { counters, component_id: setup.id().into(), last_warning: Arc::default() })
     }
 
     /// Counts `count` occurrences.
     pub fn add(&self, reason: InvalidReason, count: u64) {
         if count > 0 {
-            self.0.with_label_values(&[reason.label()]).inc_by(count);
+            self.counters.with_label_values(&[reason.label()]).inc_by(count);
+        }
+    }
+
+    /// Counts `count` occurrences, and logs their cause as a rate-limited warning.
+    pub fn report(&self, reason: InvalidReason, count: u64, error: &str) {
+        if count == 0 {
+            return;
+        }
+
+        let mut last_warning = self.last_warning.lock();
+        if last_warning.is_some_and(|last| last.elapsed() < WARNING_INTERVAL) {
+            return self.report_quietly(reason, count, error);
+        }
+        *last_warning = Some(Instant::now());
+
+        self.add(reason, count);
+        let total = self.get(reason);
+        tracing::warn!(component_id = &*self.component_id, error, total, "received an invalid message");
+    }
+
+    /// Like [`Self::report`], but logs only at debug level.
+    pub fn report_quietly(&self, reason: InvalidReason, count: u64, error: &str) {
+        self.add(reason, count);
+        tracing::debug!(component_id = &*self.component_id, error, "received an invalid message");
+    }
+
+    /// Reports a request that was rejected, if it is malformed.
+    pub fn report_rejection(&self, rejection: &Rejection) {
+        if let Rejection::Malformed(error) = rejection {
+            self.report(InvalidReason::Malformed, 1, error);
         }
     }
 
     /// Returns the number of occurrences of a reason.
     pub fn get(&self, reason: InvalidReason) -> u64 {
-        self.0.with_label_values(&[reason.label()]).get()
+        self.counters.with_label_values(&[reason.label()]).get()
     }
 }

@@ -32,10 +32,12 @@ impl SkippedItems {
         Ok(())
     }
 
-    /// Adds the items to the counter of a receiver, by cause.
+    /// Adds the items to the counter of a receiver, by cause, and logs the first error.
     pub fn report(&self, counter: &InvalidCounter) {
-        counter.add(InvalidReason::Malformed, self.count - self.oversized);
-        counter.add(InvalidReason::TooLarge, self.oversized);
+        let Some(error) = &self.first_error else { return };
+
+        counter.report(InvalidReason::Malformed, self.count - self.oversized, error);
+        counter.report(InvalidReason::TooLarge, self.oversized, error);
     }
 }
 

@@ -286,8 +286,7 @@ async fn accept_request(
     };
     let size = if headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
     let read = state.process(body, size, move |_, body| read(&headers, &body.bytes(), max));
-    let read = read.await;
-    state.push.invalid.add(InvalidReason::Malformed, matches!(read, Err(Rejection::Malformed(_))).into());
+    let read = read.await.inspect_err(|rejection| state.push.invalid.report_rejection(rejection));
 
     let mut payload = read.map_err(to_reply)?;
     let app = &payload.meta.app;
@@ -317,7 +316,11 @@ async fn accept_request(
     for (counter, count) in state.push.ingested.iter().zip(counts) {
         counter.inc_by(count as u64);
     }
-    state.push.invalid.add(InvalidReason::Malformed, invalid_entries);
+    state.push.invalid.report(
+        InvalidReason::Malformed,
+        invalid_entries,
+        "an entry of the payload is invalid",
+    );
     Ok(())
 }
 

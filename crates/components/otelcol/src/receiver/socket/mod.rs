@@ -7,7 +7,7 @@ mod connection;
 mod listeners;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use component::{
@@ -17,7 +17,6 @@ use component::{
 use model::Receipt;
 use model::flow::{Capacity, Consume as _, Downstream as _};
 use otlp::{Kind, LogRecordWriter, Otlp, Part, RequestWriter, ScopeGroupWriter, Telemetry};
-use parking_lot::Mutex;
 use prometheus::IntCounter;
 use syntax::{Block, Stability};
 
@@ -30,8 +29,6 @@ pub use listeners::{Listeners, check_address};
 
 /// How often health is updated.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(1);
-/// The minimum time between two warnings about invalid input.
-const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A receiver that reads log records from sockets.
 pub trait SocketReceiver: Send + Sync + 'static {
@@ -95,12 +92,10 @@ impl Records {
 
 /// The downstream components and the limits that all listeners of a receiver share.
 pub struct Pipeline {
-    id: Box<str>,
     outputs: ArcSwap<Fanout<Otlp>>,
     accepted: IntCounter,
     rejected: IntCounter,
     invalid: InvalidCounter,
-    last_warning: Mutex<Option<Instant>>,
     /// The limit for the incomplete messages of all connections.
     incomplete_messages: StateLimit,
 }
@@ -141,25 +136,12 @@ impl Pipeline {
 
     /// Counts invalid messages and logs a rate-limited warning. `error` must not quote a message.
     pub fn report_invalid(&self, reason: InvalidReason, count: u64, error: &str) {
-        if count == 0 {
-            return;
-        }
-
-        let mut last_warning = self.last_warning.lock();
-        if last_warning.is_some_and(|last| last.elapsed() < WARNING_INTERVAL) {
-            return self.report_invalid_quietly(reason, count, error);
-        }
-        *last_warning = Some(Instant::now());
-
-        self.invalid.add(reason, count);
-        let total = self.invalid.get(reason);
-        tracing::warn!(component_id = &*self.id, error, total, "received an invalid message");
+        self.invalid.report(reason, count, error);
     }
 
     /// Like [`Pipeline::report_invalid`], but logs only at debug level.
     pub fn report_invalid_quietly(&self, reason: InvalidReason, count: u64, error: &str) {
-        self.invalid.add(reason, count);
-        tracing::debug!(component_id = &*self.id, error, "received an invalid message");
+        self.invalid.report_quietly(reason, count, error);
     }
 }
 
@@ -195,12 +177,10 @@ impl<R: SocketReceiver> Component for SocketComponent<R> {
         counter(Outcome::Failed)?;
 
         let pipeline = Arc::new(Pipeline {
-            id: setup.id().into(),
             outputs: ArcSwap::from_pointee(outputs),
             accepted: counter(Outcome::Accepted)?,
             rejected: counter(Outcome::Rejected)?,
             invalid: InvalidCounter::new(setup).map_err(BuildError::new)?,
-            last_warning: Mutex::default(),
             incomplete_messages: StateLimit::new(setup, "incomplete_messages", 8)?,
         });
         let mut listeners = Listeners::default();
@@ -324,7 +304,7 @@ pub(super) mod testing {
 
     /// Waits for `count` records and formats them.
     pub async fn wait_for(collected: &CollectedTelemetry, count: usize) -> Vec<String> {
-        let (mut lines, started) = (Vec::new(), Instant::now());
+        let (mut lines, started) = (Vec::new(), std::time::Instant::now());
         while lines.len() < count {
             assert!(started.elapsed() < Duration::from_secs(30), "received only {lines:?}");
             tokio::time::sleep(Duration::from_millis(5)).await;
