@@ -249,9 +249,10 @@ async fn job_that_loses_its_targets_is_a_problem_until_the_edit_is_undone() {
     wait_until("the target is known", TIMEOUT, || contains("/api/v1/targets", "scrapeUrl")).await;
 
     node.assert_accepts(&config("scrap")).await;
-    wait_until("the job is a problem", TIMEOUT, || contains("/api/v1/problems", "removed all targets")).await;
+    wait_until("the target is gone", TIMEOUT, async || !contains("/api/v1/targets", "scrapeUrl").await).await;
+    assert!(contains("/api/v1/problems", "removed all targets").await);
     let effect = "targets of prometheus.scrape.pods from 1 to 0; changed discovery.relabel.pods";
-    assert!(contains("/api/v1/cluster/history", effect).await);
+    wait_until("the history has the effect", TIMEOUT, || contains("/api/v1/cluster/history", effect)).await;
 
     node.assert_accepts(&config("scrape")).await;
     wait_until("the problem has ended", TIMEOUT, || async {

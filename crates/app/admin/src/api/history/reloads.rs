@@ -16,7 +16,7 @@ use crate::ui::number;
 /// For this long after a reload, changes in the targets of the affected jobs count as its effect. A changed
 /// discovery needs some time for its first result.
 const EFFECT_WINDOW: Duration = Duration::from_secs(60);
-/// How long a job may have no targets before that is a problem.
+/// How long a job may have no targets before that is a problem, if the reload has changed a discovery.
 const MIN_EMPTY_TIME: Duration = Duration::from_secs(15);
 /// How long the problem lasts at most. It equals the retention of the history, which has its cause.
 const MAX_EMPTY_TIME: Duration = Duration::from_secs(24 * 3600);
@@ -24,6 +24,8 @@ const MAX_EMPTY_TIME: Duration = Duration::from_secs(24 * 3600);
 const MAX_EXAMPLES: usize = 2;
 /// The components that take `targets` and are not in the registry of scrapes.
 const OTHER_JOBS: [&str; 2] = ["loki.source.", "pyroscope."];
+/// The components whose targets follow from their arguments at once.
+const IMMEDIATE: [&str; 3] = ["discovery.relabel.", "prometheus.scrape.", "prometheus.relabel."];
 
 /// Returns the number of targets of each job, including those that other nodes own.
 pub(super) fn count_targets(controller: &Controller, registry: &TargetRegistry) -> TargetCounts {
@@ -38,16 +40,18 @@ pub(super) fn count_targets(controller: &Controller, registry: &TargetRegistry) 
         }
     }
 
-    let is_other_job = |id: &&Arc<str>| {
-        let local_id = id.rsplit('/').next().unwrap_or_default();
-        OTHER_JOBS.iter().any(|family| local_id.starts_with(family))
-    };
     let count = |id: &Arc<str>| {
         let arguments = controller.arguments(id)?.to_body();
         Some((id.to_string(), Targets::from_value(topology::attribute(&arguments, "targets")?).ok()?.0.len()))
     };
-    counts.extend(ids.iter().filter(is_other_job).filter_map(count));
+    counts.extend(ids.iter().filter(|id| is_any_of(id, &OTHER_JOBS)).filter_map(count));
     counts
+}
+
+/// Returns whether a component's name starts with one of `prefixes`.
+fn is_any_of(id: &str, prefixes: &[&str]) -> bool {
+    let local_id = id.rsplit('/').next().unwrap_or_default();
+    prefixes.iter().any(|prefix| local_id.starts_with(prefix))
 }
 
 /// A job that has had no targets since a reload.
@@ -57,6 +61,8 @@ pub(crate) struct EmptiedJob {
     pub since: SystemTime,
     /// The hash of the configuration that the reload has applied.
     pub configuration: String,
+    /// How long its targets may still be on their way.
+    grace: Duration,
 }
 
 /// A cloneable handle to the emptied jobs, by component ID.
@@ -64,10 +70,15 @@ pub(crate) struct EmptiedJob {
 pub(crate) struct EmptiedJobs(Arc<Mutex<BTreeMap<String, EmptiedJob>>>);
 
 impl EmptiedJobs {
-    /// Returns the jobs that have been empty for long enough.
-    pub fn current(&self) -> Vec<(String, EmptiedJob)> {
+    /// Returns the jobs that are empty now, and have been for long enough.
+    pub fn current(&self, controller: &Controller, registry: &TargetRegistry) -> Vec<(String, EmptiedJob)> {
+        let change = controller.loads().borrow().change.clone();
+        if let Some(change) = change {
+            self.update(controller, registry, &change);
+        }
+
         let jobs = self.0.lock();
-        let lasting = jobs.iter().filter(|(_, job)| age(job.since) >= MIN_EMPTY_TIME);
+        let lasting = jobs.iter().filter(|(_, job)| age(job.since) >= job.grace);
         lasting.map(|(id, job)| (id.clone(), job.clone())).collect()
     }
 
@@ -97,10 +108,12 @@ impl EmptiedJobs {
             return None;
         }
 
+        let is_immediate = change.added.iter().chain(&change.changed).all(|id| is_any_of(id, &IMMEDIATE));
+        let grace = if is_immediate { Duration::ZERO } else { MIN_EMPTY_TIME };
         for (id, &targets_before) in &change.targets_before {
             if targets_before > 0 && change.affected.contains(id.as_str()) && is_empty(id) {
                 let configuration = controller.config_hash().unwrap_or_default();
-                let job = EmptiedJob { targets_before, since: SystemTime::now(), configuration };
+                let job = EmptiedJob { targets_before, since: SystemTime::now(), configuration, grace };
                 jobs.entry(id.clone()).or_insert(job);
             }
         }

@@ -214,7 +214,7 @@ pub(super) async fn unread_files(api: &Api) -> Vec<Problem> {
 
 /// Reports the jobs that have lost all their targets through a reload.
 fn emptied_jobs(api: &Api) -> impl Iterator<Item = Problem> {
-    api.history.emptied_jobs().current().into_iter().map(|(id, job)| {
+    api.history.emptied_jobs().current(&api.controller, &api.targets).into_iter().map(|(id, job)| {
         let what = "A reload removed all targets of a job";
         let before = count(job.targets_before, "target");
         let error = format!("it had {before} until configuration {:.8} was loaded", job.configuration);
