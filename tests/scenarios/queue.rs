@@ -239,6 +239,59 @@ async fn drain_delivers_each_signal_once_with_the_given_credentials() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn drain_applies_the_labels_and_rules_of_the_endpoint() {
+    let (port, unavailable) = (free_port(), Server::start(|_| build_response(503, "")).await);
+    let config = format!(
+        r#"
+prometheus.receive_http "in" {{
+  http {{
+    listen_address = "127.0.0.1"
+    listen_port    = {port}
+  }}
+  forward_to = [prometheus.remote_write.w.receiver]
+}}
+prometheus.remote_write "w" {{
+  external_labels = {{dc = "north", zone = "first"}}
+  endpoint {{
+    url = "{}"
+    write_relabel_config {{
+      source_labels = ["__name__"]
+      regex         = "private\\w*"
+      action        = "drop"
+    }}
+    write_relabel_config {{
+      source_labels = ["__name__"]
+      regex         = "card_\\d+"
+      target_label  = "__name__"
+      replacement   = "card_masked"
+    }}
+  }}
+}}
+"#,
+        unavailable.url("")
+    );
+    let collector = PushCollector::start(&config).await;
+    let pushed = [series("private_key", 1), series("card_4111", 1)].concat();
+    collector.push(port, "/api/v1/metrics/write", &[], write_request(pushed)).await;
+    collector.kill().await;
+
+    // A failed attempt must not change what the next one sends.
+    let (root, url) = (collector.root(), format!("--url={}", unavailable.url("")));
+    run_queue(root, &["drain", "data", &url, "--timeout=1s", "--external-label=dc=other"]).await;
+
+    let backend = Server::start(|_| build_response(200, "")).await;
+    let url = format!("--url={}", backend.url(""));
+    let output = run_queue(root, &["drain", "data", &url, "--external-label=zone=second"]).await;
+    assert!(output.status.success() && contains(&output.stdout, "Delivered: 1\n"), "{output:?}");
+
+    let bodies = backend.take().into_iter().map(|request| request.into_body());
+    let sent: Vec<u8> =
+        bodies.flat_map(|body| snap::raw::Decoder::new().decompress_vec(&body).unwrap()).collect();
+    let found = ["card_masked", "north", "second", "private_key", "4111"].map(|text| contains(&sent, text));
+    assert_eq!(found, [true, true, true, false, false]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn drain_keeps_undelivered_items_and_counts_rejected_ones() {
     let (collector, unavailable_receiver) = collector_with_backlog().await;
     collector.kill().await;

@@ -13,6 +13,7 @@ use anyhow::{Context as _, Result, anyhow, bail};
 use clap::Args;
 use component::Services;
 use delivery::Inspection;
+use prometheus_components::remote_write::LABELING_FILE;
 use runtime::{Controller, Options, Source};
 use self_metrics::{Fate, LossCause};
 use serde_json::json;
@@ -57,6 +58,8 @@ pub struct Drain {
 struct Progress {
     rejected: u64,
     unconfirmed: u64,
+    /// The items that the endpoint's rules have dropped.
+    filtered: u64,
     /// The most items that have waited for a replay. They count as rejected.
     dead_letters: u64,
     /// The writer's most recent error.
@@ -101,13 +104,13 @@ impl Drain {
         if let Some(problem) = after.problems.iter().find(|problem| problem.is_io_error()) {
             bail!("cannot count the remaining items: {}: {}", problem.file.display(), problem.cause);
         }
-        let Progress { rejected, unconfirmed, last_error, stopped_by, .. } = progress;
+        let Progress { rejected, unconfirmed, filtered, last_error, stopped_by, .. } = progress;
 
         // The writers count unconfirmed items as failed too.
         let rejected = rejected.saturating_sub(unconfirmed);
         let remaining = after.items;
         let undelivered = remaining + rejected + unconfirmed;
-        let delivered = before.items.saturating_sub(undelivered);
+        let delivered = before.items.saturating_sub(undelivered + filtered);
         let complete = undelivered + before.problem_count == 0 && stopped_by.is_none();
         let last_error = last_error.filter(|_| !complete);
         if self.output == Output::Json {
@@ -115,6 +118,7 @@ impl Drain {
                 "delivered": delivered,
                 "rejected": rejected,
                 "unconfirmed": unconfirmed,
+                "dropped": filtered,
                 "remaining": remaining,
                 "stoppedBy": stopped_by.map(StopCause::as_str),
                 "lastError": last_error,
@@ -123,6 +127,9 @@ impl Drain {
             println!("{:#}", queue.to_json(report));
         } else {
             println!("Delivered: {delivered}\nRejected:  {rejected}\nRemaining: {remaining}");
+            if filtered > 0 {
+                println!("Dropped by the endpoint's rules: {filtered}");
+            }
             if unconfirmed > 0 {
                 println!("Unconfirmed: {unconfirmed} (sent in requests that the receiver partly rejected)");
             }
@@ -233,16 +240,18 @@ async fn start_writer(queue: &DiskQueue, config: String, storage: &Path) -> Resu
         removal_deadline: SHUTDOWN_TIMEOUT,
         on_logging: Arc::new(|_| {}),
     })?;
-    // The writer records its URL in the queue, but the remaining items still belong to the original URL.
-    let receiver_file = queue.path.join(RECEIVER_FILE);
-    let original = fs::read(&receiver_file);
+    // The writer records its settings in the queue, but the remaining items still belong to the original ones.
+    let files = [RECEIVER_FILE, LABELING_FILE].map(|name| queue.path.join(name));
+    let originals = files.each_ref().map(fs::read);
     let loaded = controller.load(Source::text("drain", config)).await;
-    // Best effort, as in the writer: the file only matters when the component is renamed.
-    let restored = match original {
-        Ok(hash) => fs::write(&receiver_file, hash),
-        Err(_) => fs::remove_file(&receiver_file),
-    };
-    drop(restored);
+    for (file, original) in files.iter().zip(originals) {
+        // Best effort, as in the writer.
+        drop(match original {
+            Ok(content) if fs::read(file).is_ok_and(|current| current == content) => continue,
+            Ok(content) => fs::write(file, content),
+            Err(_) => fs::remove_file(file),
+        });
+    }
     // `Display` omits the source excerpt, which would contain the credentials.
     loaded.map_err(|error| anyhow!("cannot start the writer: {error}"))?;
     Ok(controller)
@@ -263,10 +272,12 @@ impl Progress {
         }
 
         // Corrupt records are reported separately and are not among the counted items.
-        let is_removed = |fate| !matches!(fate, Fate::Delivered | Fate::Lost(LossCause::Corrupt));
+        let is_removed =
+            |fate| !matches!(fate, Fate::Delivered | Fate::Filtered | Fate::Lost(LossCause::Corrupt));
         let dead_letters = endpoints.iter().map(|(_, report)| report.dead_letters).sum();
         self.dead_letters = self.dead_letters.max(dead_letters);
         self.rejected = account.sum(|entry| is_removed(entry.fate)) + self.dead_letters;
+        self.filtered = account.sum(|entry| entry.fate == Fate::Filtered);
         self.unconfirmed = account.sum(|entry| entry.fate == Fate::Lost(LossCause::Unconfirmed));
     }
 }

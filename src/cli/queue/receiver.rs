@@ -9,7 +9,8 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use base64::Engine as _;
 use clap::{Args, ValueEnum};
 use net::HttpUrl;
-use syntax::quoted;
+use prometheus_components::remote_write::{LABELING_FILE, Labeling};
+use syntax::{Block as _, Statement, quoted};
 
 use super::discover::{DiskQueue, Writer};
 
@@ -42,7 +43,7 @@ pub struct ReceiverFlags {
     /// File that contains the password for basic authentication
     #[arg(long, value_name = "FILE", requires = "username")]
     password_file: Option<String>,
-    /// Label to add to series that lack it; repeatable. Remote write queues do not store external_labels
+    /// Label to add to series that lack it, besides the external_labels that the queue has stored; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     external_label: Vec<String>,
     /// CA certificate to verify the receiver with, instead of the system's roots
@@ -114,11 +115,16 @@ impl ReceiverFlags {
                     Some(Protocol::RemoteWriteV2) => "io.prometheus.write.v2.Request",
                     _ => "prometheus.WriteRequest",
                 };
+                let Labeling { mut external_labels, write_relabel_config } = labeling(queue)?;
+                external_labels.extend(self.external_labels()?);
+                let rule = |body| Statement::block("write_relabel_config", None, body).to_string();
+                let rules: String = write_relabel_config.iter().map(|block| rule(block.to_body())).collect();
+
                 let endpoint = endpoint(&format!(
-                    "protobuf_message = \"{message}\"\n\
+                    "protobuf_message = \"{message}\"\n{rules}\
                      queue_config {{\nbatch_send_deadline = \"100ms\"\n}}"
                 ));
-                let labels = object(&self.external_labels()?);
+                let labels = object(&external_labels);
                 ("prometheus.remote_write", format!("external_labels = {labels}\n{endpoint}"))
             }
             Writer::Loki => ("loki.write", endpoint("batch_wait = \"100ms\"\nmax_backoff_period = \"5s\"")),
@@ -210,6 +216,13 @@ impl ReceiverFlags {
         }
         block
     }
+}
+
+fn labeling(queue: &DiskQueue) -> Result<Labeling> {
+    Labeling::read(&queue.path).with_context(|| {
+        let file = queue.path.join(LABELING_FILE);
+        format!("cannot read {}; correct it, or delete it to send the series unchanged", file.display())
+    })
 }
 
 fn read_secret(flag: &str, file: &str) -> Result<String> {

@@ -5,6 +5,7 @@
 mod arguments;
 mod destination;
 mod forwarding;
+mod labeling;
 mod moved_series;
 mod post;
 pub mod sent;
@@ -35,6 +36,7 @@ use tokio::runtime::Handle;
 
 pub use arguments::{Arguments, Endpoint};
 use forwarding::{Forwarding, ForwardingMetrics};
+pub use labeling::{LABELING_FILE, Labeling};
 use moved_series::MovedSeries;
 use post::Poster;
 use sent::{SentSeries, WriterRegistry};
@@ -196,6 +198,13 @@ impl Writer for RemoteWrite {
         config.retention = *retention;
         let delivery =
             Delivery::start(config, poster, &self.metrics, &Handle::current()).map_err(net::classified)?;
+        let write_relabel_config = endpoint.write_relabel_config.clone();
+        let labeling = Labeling { external_labels: external_labels.clone(), write_relabel_config };
+        // A full or failing disk must not stop the endpoint, which can still send from memory.
+        if let Err(error) = labeling.store(dir) {
+            tracing::warn!(component_id = setup.id(), %error, "failed to store the labels and rules of the queue");
+        }
+
         let consumer = if endpoint.write_relabel_config.iter().any(modifies_labels) {
             delivery.deduplicating_consumer()
         } else {
