@@ -98,7 +98,7 @@ async fn final_log_lines_reach_a_working_pipe() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn malformed_otlp_is_logged_with_its_cause() {
+async fn malformed_otlp_is_logged_with_its_sender_and_without_its_values() {
     let port = free_port();
     let collector = PushCollector::start(&format!(
         "otelcol.receiver.otlp \"in\" {{\nhttp {{ endpoint = \"127.0.0.1:{port}\" }}\n\
@@ -108,13 +108,13 @@ async fn malformed_otlp_is_logged_with_its_cause() {
     .await;
 
     let client = net::Client::new(&net::HttpClientConfig::default(), net::ClientOptions::default()).unwrap();
+    let body =
+        r#"{"resourceSpans": [{"resource": {"attributes": [{"key": "password", "value": "hunter2"}]}}]}"#;
     let request = http::Request::post(format!("http://127.0.0.1:{port}/v1/traces"));
-    let request = request.header("content-type", "application/json").body(Bytes::from("{").into()).unwrap();
+    let request = request.header("content-type", "application/json").body(Bytes::from(body).into()).unwrap();
     assert_eq!(client.send(request).await.unwrap().status(), 400);
 
-    let is_logged = || {
-        let log = collector.log_tail();
-        log.lines().any(|line| line.contains("received an invalid message") && line.contains("error="))
-    };
-    wait_until("the request is logged", TIMEOUT, async || is_logged()).await;
+    wait_until("the request is logged", TIMEOUT, async || collector.log_tail().contains("sender=127.0.0.1"))
+        .await;
+    assert!(!collector.log_tail().contains("hunter2"));
 }

@@ -311,8 +311,11 @@ impl TransportOptions {
                 Ok((read(&parts.headers, message)?, working))
             })
             .await
-            .inspect_err(|rejection| state.invalid.report_rejection(rejection))?;
+            .inspect_err(|rejection| state.invalid.report_rejection(rejection, peer))?;
 
+        if skipped.count > 0 {
+            state.invalid.warn_about(peer);
+        }
         let items = telemetry.items();
         if items == 0
             && let Some(error) = &skipped.first_error

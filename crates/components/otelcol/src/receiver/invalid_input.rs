@@ -1,5 +1,6 @@
 //! Counts and logs the input that a receiver skips, splits or forwards unparsed, by cause.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -71,17 +72,14 @@ impl InvalidCounter {
         }
     }
 
-    /// Counts `count` occurrences, and logs their cause as a rate-limited warning.
+    /// Counts `count` occurrences, and logs a rate-limited warning. `error` must not quote a message.
     pub fn report(&self, reason: InvalidReason, count: u64, error: &str) {
         if count == 0 {
             return;
         }
-
-        let mut last_warning = self.last_warning.lock();
-        if last_warning.is_some_and(|last| last.elapsed() < WARNING_INTERVAL) {
+        if !self.may_warn() {
             return self.report_quietly(reason, count, error);
         }
-        *last_warning = Some(Instant::now());
 
         self.add(reason, count);
         let total = self.get(reason);
@@ -94,11 +92,33 @@ impl InvalidCounter {
         tracing::debug!(component_id = &*self.component_id, error, "received an invalid message");
     }
 
-    /// Reports a request that was rejected, if it is malformed.
-    pub fn report_rejection(&self, rejection: &Rejection) {
-        if let Rejection::Malformed(error) = rejection {
-            self.report(InvalidReason::Malformed, 1, error);
+    /// Counts a rejected request if it is malformed, and warns about its sender.
+    pub fn report_rejection(&self, rejection: &Rejection, sender: Option<IpAddr>) {
+        if matches!(rejection, Rejection::Malformed(_)) {
+            self.add(InvalidReason::Malformed, 1);
+            self.warn_about(sender);
         }
+    }
+
+    /// Logs the sender of an invalid request, at a limited rate. Only the response has the error, because a
+    /// decoder's error can quote a secret from the request.
+    pub fn warn_about(&self, sender: Option<IpAddr>) {
+        if self.may_warn() {
+            tracing::warn!(
+                component_id = &*self.component_id,
+                sender = sender.map(tracing::field::display),
+                "received an invalid request; its sender got the cause in the response"
+            );
+        }
+    }
+
+    fn may_warn(&self) -> bool {
+        let mut last_warning = self.last_warning.lock();
+        let is_due = last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
+        if is_due {
+            *last_warning = Some(Instant::now());
+        }
+        is_due
     }
 
     /// Returns the number of occurrences of a reason.

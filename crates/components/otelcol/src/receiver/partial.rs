@@ -32,12 +32,10 @@ impl SkippedItems {
         Ok(())
     }
 
-    /// Adds the items to the counter of a receiver, by cause, and logs the first error.
+    /// Adds the items to the counter of a receiver, by cause.
     pub fn report(&self, counter: &InvalidCounter) {
-        let Some(error) = &self.first_error else { return };
-
-        counter.report(InvalidReason::Malformed, self.count - self.oversized, error);
-        counter.report(InvalidReason::TooLarge, self.oversized, error);
+        counter.add(InvalidReason::Malformed, self.count - self.oversized);
+        counter.add(InvalidReason::TooLarge, self.oversized);
     }
 }
 

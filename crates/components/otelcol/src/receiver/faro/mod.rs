@@ -286,7 +286,7 @@ async fn accept_request(
     };
     let size = if headers.contains_key(header::CONTENT_ENCODING) { body.len() * 8 } else { body.len() };
     let read = state.process(body, size, move |_, body| read(&headers, &body.bytes(), max));
-    let read = read.await.inspect_err(|rejection| state.push.invalid.report_rejection(rejection));
+    let read = read.await.inspect_err(|rejection| state.push.invalid.report_rejection(rejection, peer));
 
     let mut payload = read.map_err(to_reply)?;
     let app = &payload.meta.app;
