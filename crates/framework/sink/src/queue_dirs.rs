@@ -164,8 +164,8 @@ fn sibling_component_dirs(kind: &str, data_path: &Path) -> Vec<PathBuf> {
 /// Returns the advice for `rows` left on disk by an endpoint that was removed.
 pub(crate) fn orphaned_endpoint_message(rows: &str) -> String {
     format!(
-        "{rows} remain on disk for an endpoint that is no longer configured; restore its `url` and `name` \
-         to send them, or delete the directory"
+        "{rows} remain on disk for an endpoint that is no longer configured; restore its `url` and `name`, \
+         send them with `collector queue drain`, or delete the directory"
     )
 }
 
@@ -209,7 +209,7 @@ pub(crate) fn orphaned_component_message(rows: &str) -> String {
     format!(
         "{rows} remain on disk for a component that is not running; a new component with the same \
          endpoint and an empty queue adopts them at the next start; otherwise restore the old component \
-         name, or delete the directory"
+         name, send them with `collector queue drain`, or delete the directory"
     )
 }
 
