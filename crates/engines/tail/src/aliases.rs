@@ -44,12 +44,11 @@ pub(crate) fn move_readers<'a>(
 
     for holder in 0..all.len() {
         // A retired file that is a target of its own is read through that path.
-        if let Some(aliases) =
-            all[holder].retired.as_ref().and_then(|reader| waiting.remove(&reader.claim.slot))
-        {
-            all[holder].close_retired(index);
-            aliases.into_iter().for_each(|alias| all[alias].recheck_skipped(index));
-        }
+        let mut released = Vec::new();
+        all[holder].close_retired(index, |reader| {
+            waiting.remove(&reader.claim.slot).map(|aliases| released.extend(aliases)).is_some()
+        });
+        released.into_iter().for_each(|alias| all[alias].recheck_skipped(index));
 
         for number in (0..all[holder].readers.len()).rev() {
             let reader = &all[holder].readers[number];

@@ -49,8 +49,8 @@ pub(crate) struct Follower {
     pub target_labels: Arc<TargetLabels>,
     /// The readers, from the oldest file to the current one.
     pub readers: VecDeque<FileReader>,
-    /// The last rotated file, while it is idle.
-    pub retired: Option<Box<FileReader>>,
+    /// The idle rotated files, from the one that has been idle for longest.
+    pub retired: Vec<FileReader>,
     pub problem: Option<Box<ReadProblem>>,
     /// A problem with the current file's encoding or line endings.
     pub text_problem: Option<TextProblem>,
@@ -83,7 +83,7 @@ impl Follower {
             path,
             target_labels,
             readers: VecDeque::with_capacity(1),
-            retired: None,
+            retired: Vec::new(),
             problem: None,
             text_problem: None,
             skipped: None,
@@ -449,7 +449,10 @@ impl Follower {
                     if claim.path != path && !is_rotation(&claim.path, &path) {
                         index.rename(&mut claim, &path, &self.target_labels.key, &mark);
                     }
-                    mark.is_done &= claim.path != path;
+                    // The file can grow again, and be compressed before it is next seen.
+                    if std::mem::take(&mut mark.is_done) {
+                        index.positions.set(claim.slot, &mark.encode());
+                    }
                 }
                 self.add_reader(current.content, claim, mark, options);
             }
@@ -692,7 +695,7 @@ impl Follower {
         }
         // Without a later file, a resumed one would be taken for the current one.
         if self.readers.is_empty() {
-            self.close_retired(index);
+            self.close_retired(index, |_| true);
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Keeps the last rotated file of a path open. Its writer may reopen the log much later, as the old workers of
-//! a reloaded server do, or never.
+//! Keeps the rotated files of a path open. A writer may reopen the log much later, as the old workers of a
+//! reloaded server do, or never.
 
 use std::time::Instant;
 
@@ -11,43 +11,49 @@ use crate::reader::{FileReader, open_files};
 
 /// Rotated files stay open only while this many times the open files are within their limit.
 const OPEN_FILES_MARGIN: usize = 2;
+/// The most idle files of a path, each of which costs a system call per poll. A writer is thus followed if it
+/// writes once a week to a log that is rotated daily.
+const MAX_RETIRED: usize = 8;
 
 impl Follower {
-    /// Takes the reader of a rotated file that is idle and acknowledged. It replaces the previous one, unless
-    /// it is empty: the writer has then not moved on.
+    /// Takes the reader of a rotated file that is idle and acknowledged. At a limit, it displaces an empty
+    /// file, or else the one that has been idle for longest.
     pub fn retire(&mut self, reader: FileReader, index: &mut PositionIndex, options: &Options) {
-        let has_capacity = open_files().saturating_mul(OPEN_FILES_MARGIN) <= options.max_files;
-        let is_unused = reader.offset == 0 && self.retired.is_some();
-
         // On Windows, an open file would block the next rotation.
-        if cfg!(unix) && has_capacity && !is_unused && !reader.is_deleted() {
-            self.close_retired(index);
-            self.retired = Some(Box::new(reader));
-        } else {
-            close(reader, index);
+        if !cfg!(unix) || reader.is_deleted() || !matches!(reader.content, FileContent::Plain(_)) {
+            return close(reader, index);
+        }
+
+        self.retired.reserve_exact(1);
+        self.retired.push(reader);
+
+        let has_capacity = || open_files().saturating_mul(OPEN_FILES_MARGIN) <= options.max_files;
+        while self.retired.len() > if has_capacity() { MAX_RETIRED } else { 0 } {
+            let position = self.retired.iter().position(|reader| reader.offset == 0).unwrap_or(0);
+            close(self.retired.remove(position), index);
         }
     }
 
-    /// Resumes the retired file if it has grown, and closes it if it is gone.
+    /// Resumes the retired files that have grown, and closes those that are gone.
     pub fn poll_retired(&mut self, index: &mut PositionIndex, now: Instant) {
-        let Some(mut reader) = self.retired.take() else { return };
-        let FileContent::Plain(file) = &reader.content else { return };
+        for position in (0..self.retired.len()).rev() {
+            let reader = &mut self.retired[position];
+            let FileContent::Plain(file) = &reader.content else { continue };
 
-        match platform::fs::fstat(file) {
-            Ok(status) if status.len() > reader.offset && reader.is_unchanged().unwrap_or(false) => {
-                reader.rotated_at = Some(now);
-                self.readers.push_front(*reader);
+            match platform::fs::fstat(file) {
+                Ok(status) if status.len() == reader.offset && status.nlink() > 0 => {}
+                Ok(status) if status.len() > reader.offset && reader.is_unchanged().unwrap_or(false) => {
+                    reader.rotated_at = Some(now);
+                    self.readers.push_front(self.retired.remove(position));
+                }
+                _ => close(self.retired.remove(position), index),
             }
-            Ok(status) if status.len() == reader.offset && status.nlink() > 0 => self.retired = Some(reader),
-            _ => close(*reader, index),
         }
     }
 
-    /// Closes the retired file, and releases its position.
-    pub fn close_retired(&mut self, index: &mut PositionIndex) {
-        if let Some(reader) = self.retired.take() {
-            close(*reader, index);
-        }
+    /// Closes the retired files that `selects` accepts, and releases their positions.
+    pub fn close_retired(&mut self, index: &mut PositionIndex, selects: impl FnMut(&mut FileReader) -> bool) {
+        self.retired.extract_if(.., selects).for_each(|reader| close(reader, index));
     }
 }
 

@@ -508,6 +508,57 @@ fn writer_that_never_reopens_its_file_is_followed_through_further_rotations() {
 }
 
 #[test]
+fn old_worker_is_followed_while_others_write_to_later_files() {
+    for includes_rotated in [false, true] {
+        let mut fixture = Fixture::new();
+        fixture.includes_rotated = includes_rotated;
+        fixture.write(1);
+
+        for number in 1..=15 {
+            fixture.discover();
+            run_for(&mut fixture, 30);
+            fixture.rotate_by_rename();
+            fixture.write(1);
+            fixture.discover();
+            run_for(&mut fixture, 30);
+            if number % 5 == 0 {
+                fixture.append_to(&format!("app.log.{number}"), "old\n");
+            }
+        }
+        run_for(&mut fixture, 30);
+
+        let lines = fixture.sink.lines();
+        assert_eq!(lines.iter().filter(|line| *line == "old").count(), 3, "{includes_rotated}");
+        assert_eq!(lines.len(), 19, "{includes_rotated}");
+    }
+}
+
+#[test]
+fn rotated_file_that_grows_and_is_compressed_during_a_stop_is_finished() {
+    for includes_rotated in [false, true] {
+        let mut fixture = Fixture::new();
+        fixture.includes_rotated = includes_rotated;
+        fixture.append("a\n");
+        run_for(&mut fixture, 2);
+        fixture.rotate_by_rename();
+        fixture.append("new\n");
+        for _ in 0..4 {
+            fixture.discover();
+            run_for(&mut fixture, 10);
+        }
+
+        fixture.kill();
+        fixture.append_to("app.log.1", "b\n");
+        fixture.compress(1);
+        run_for(&mut fixture, 30);
+        fixture.kill();
+        run_for(&mut fixture, 4);
+
+        assert_eq!(fixture.sink.lines(), ["a", "new", "b"], "{includes_rotated}");
+    }
+}
+
+#[test]
 fn line_that_is_written_in_parts_to_a_renamed_file_stays_whole() {
     let mut fixture = Fixture::new();
     fixture.append("a\n");
@@ -526,23 +577,23 @@ fn line_that_is_written_in_parts_to_a_renamed_file_stays_whole() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn renamed_file_is_closed_after_the_next_rotation_or_its_deletion() {
+fn only_eight_renamed_files_stay_open_until_their_deletion() {
     let open_files = |fixture: &Fixture| {
         let links = std::fs::read_dir("/proc/self/fd").unwrap();
         let targets = links.filter_map(|link| std::fs::read_link(link.ok()?.path()).ok());
         targets.filter(|target| target.starts_with(fixture.log().parent().unwrap())).count()
     };
     let mut fixture = Fixture::new();
-    for _ in 0..4 {
+    for _ in 0..12 {
         fixture.rotate_by_rename();
         fixture.append_to("app.log", "line\n");
         run_for(&mut fixture, 20);
     }
-    assert_eq!(open_files(&fixture), 2);
+    assert_eq!(open_files(&fixture), 9);
 
     std::fs::remove_file(fixture.file("app.log.1")).unwrap();
     run_for(&mut fixture, 12);
-    assert_eq!(open_files(&fixture), 1);
+    assert_eq!(open_files(&fixture), 8);
 }
 
 #[test]
