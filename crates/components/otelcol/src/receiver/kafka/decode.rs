@@ -50,12 +50,9 @@ impl Decoder {
         Err(format!("encoding {name:?} is not supported; use {alternatives}"))
     }
 
-    /// Decodes the valid items of a message.
-    pub(super) fn decode(self, kind: Kind, value: &Bytes) -> Result<Decoded, String> {
-        let validate = |request: Bytes| {
-            let telemetry = Telemetry::validate(kind, request);
-            telemetry.map(Decoded::from).map_err(|_| "the message is not valid OTLP".to_owned())
-        };
+    /// Decodes the valid items of a message, unless it has another encoding.
+    pub(super) fn decode(self, kind: Kind, value: &Bytes) -> Option<Decoded> {
+        let validate = |request: Bytes| Telemetry::validate(kind, request).ok().map(Decoded::from);
 
         let decoded = match self {
             // A slice would keep the whole fetch response in memory, which queues do not account for.
@@ -67,8 +64,8 @@ impl Decoder {
                 return validate(log_record(&Value::Text(text), Some(otlp::now())));
             }
             Self::Json => {
-                let object: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(value)
-                    .map_err(|_| "the message is not a JSON object".to_owned())?;
+                let object: serde_json::Map<String, serde_json::Value> =
+                    serde_json::from_slice(value).ok()?;
                 return validate(log_record(&json_value(object.into()), Some(otlp::now())));
             }
             Self::JaegerProto => {
@@ -81,7 +78,7 @@ impl Decoder {
             Self::ZipkinJson => zipkin::json::valid_spans(value, zipkin::StringTags::Keep),
             Self::ZipkinThrift => zipkin::decode_thrift(value),
         };
-        decoded.map_err(|error| error.to_string())
+        decoded.ok()
     }
 }
 
@@ -121,7 +118,7 @@ pub fn fuzz(data: &[u8]) -> Vec<Telemetry> {
     let logs = [Decoder::Raw, Decoder::Json, Decoder::Text(encoding_rs::UTF_16LE)];
     let decoders = logs.into_iter().map(|decoder| (decoder, Kind::Logs));
     let decoders = decoders.chain([(Decoder::JaegerProto, Kind::Traces)]);
-    decoders.filter_map(|(decoder, kind)| Some(decoder.decode(kind, &value).ok()?.telemetry)).collect()
+    decoders.filter_map(|(decoder, kind)| Some(decoder.decode(kind, &value)?.telemetry)).collect()
 }
 
 #[cfg(test)]
@@ -175,7 +172,7 @@ mod tests {
         for encoding in ["otlp_proto", "otlp_json", "jaeger_proto", "zipkin_proto", "zipkin_json"] {
             let decoder = Decoder::new(Kind::Traces, encoding).unwrap();
             let decoded = decoder.decode(Kind::Traces, &Bytes::from_static(b"\x0a\x7f{"));
-            assert!(decoded.ok().is_none_or(|decoded| decoded.is_entirely_invalid()), "{encoding}");
+            assert!(decoded.is_none_or(|decoded| decoded.is_entirely_invalid()), "{encoding}");
         }
         assert!(Decoder::new(Kind::Metrics, "raw").is_err());
     }

@@ -138,6 +138,26 @@ impl Metrics {
     }
 }
 
+/// Why a message is skipped. It omits the decoder's error, which can quote a secret from the message.
+#[derive(Clone, Copy, Debug)]
+enum SkipCause {
+    Encoding,
+    Items,
+    Expansion,
+}
+
+impl SkipCause {
+    fn description(self) -> &'static str {
+        match self {
+            Self::Encoding => "it does not have the configured encoding; check the encoding argument",
+            Self::Items => "it has invalid or oversized items; check the encoding argument and its producer",
+            Self::Expansion => {
+                "too many items repeat its shared attributes; let its producer send fewer at once"
+            }
+        }
+    }
+}
+
 /// Decodes and forwards the messages of one signal.
 struct Forwarder {
     kind: Kind,
@@ -150,15 +170,15 @@ struct Forwarder {
 
 impl Forwarder {
     /// Returns the valid items of a message, and reports the others. Fails if none is valid.
-    fn decode(&self, records: Records<'_>, record: &Record) -> Result<Telemetry, String> {
-        let decoded = self.decoder.decode(self.kind, &record.value)?;
+    fn decode(&self, records: Records<'_>, record: &Record) -> Result<Telemetry, SkipCause> {
+        let decoded = self.decoder.decode(self.kind, &record.value).ok_or(SkipCause::Encoding)?;
 
         decoded.skipped.report(&self.metrics.invalid_items);
-        if let Some(error) = &decoded.skipped.first_error {
+        if decoded.skipped.count > 0 {
             if decoded.is_entirely_invalid() {
-                return Err(error.clone());
+                return Err(SkipCause::Items);
             }
-            self.warn(records, record.offset, error);
+            self.warn(records, record.offset, SkipCause::Items);
         }
 
         let mut telemetry = decoded.telemetry;
@@ -171,11 +191,11 @@ impl Forwarder {
                 true
             });
         }
-        expansion::check(&telemetry).map_err(|error| error.to_string())?;
+        expansion::check(&telemetry).map_err(|_| SkipCause::Expansion)?;
         Ok(telemetry)
     }
 
-    fn warn(&self, records: Records<'_>, offset: i64, error: &str) {
+    fn warn(&self, records: Records<'_>, offset: i64, cause: SkipCause) {
         let mut last_warning = self.last_warning.lock();
         if last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL) {
             *last_warning = Some(Instant::now());
@@ -184,8 +204,8 @@ impl Forwarder {
                 topic,
                 partition,
                 offset,
-                error,
-                "skipped a malformed Kafka message or some of its items; check encoding"
+                cause = cause.description(),
+                "skipped a malformed Kafka message or some of its items"
             );
         }
     }
@@ -221,9 +241,9 @@ impl Handler for Forwarder {
                     let origin = Arc::new(origin(records, record));
                     batch.append(telemetry.with_origin_and_receipt(Some(origin), receipt));
                 }
-                Err(error) => {
+                Err(cause) => {
                     self.metrics.malformed.with_label_values(&labels).inc();
-                    self.warn(records, record.offset, &error);
+                    self.warn(records, record.offset, cause);
                 }
             }
         }
