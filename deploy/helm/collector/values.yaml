@@ -90,7 +90,7 @@ alloy:
       key: key
 
   stabilityLevel: generally-available
-  storagePath: null # /tmp/alloy, lost with the pod; /var/lib/collector, on the first of controller.volumeClaimTemplates or an emptyDir
+  storagePath: null # /tmp/alloy, on an emptyDir; /var/lib/collector, on the first of controller.volumeClaimTemplates or an emptyDir
   # New: if the pods mount the host's logs and run as root, storagePath is NAMESPACE/NAME below this directory of the host, so that
   # read positions survive the pod. A volume of your own at storagePath takes precedence. "" disables it.
   hostStoragePath: null # /var/lib/collector-pods

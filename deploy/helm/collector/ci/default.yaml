@@ -2,6 +2,8 @@
 # has: kind: DaemonSet
 # has: image: "collector:2.0.0"
 # has: --storage.path=/tmp/alloy
+# has: mountPath: "/tmp/alloy"
+# has: safe-to-evict-local-volumes: collector-storage
 # has: minReadySeconds: 10
 # has: initialDelaySeconds: 10
 # has: runAsUser: 0

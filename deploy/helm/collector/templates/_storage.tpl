@@ -45,14 +45,14 @@ collector-host-storage
 {{- if .Values.preset -}}
 {{- $claims := eq .Values.controller.type "statefulset" | ternary .Values.controller.volumeClaimTemplates list -}}
 {{- dig "metadata" "name" "storage" (first $claims | default dict) -}}
-{{- else if (.Values.alloy.securityContext | default dict).readOnlyRootFilesystem -}}
+{{- else -}}
 {{- /* A values file for Alloy's chart may already have a volume named "storage". */ -}}
 collector-storage
 {{- end -}}
 {{- end -}}
 {{- end -}}
 
-{{- /* The source of the volume at storagePath as JSON. The container's own file system counts as an emptyDir. */ -}}
+{{- /* The source of the volume at storagePath as JSON. */ -}}
 {{- define "collector.storageSource" -}}
 {{- $controller := .Values.controller -}}
 {{- $source := dict "emptyDir" dict -}}
