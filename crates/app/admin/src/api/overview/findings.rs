@@ -225,7 +225,10 @@ fn receivers_title(problem: &Problem) -> String {
 
 fn loss_title(loss: &RecentLoss, problem: &Problem) -> String {
     let hosts = enumerate(&Vec::from_iter(&problem.receivers));
-    let mut subject = format!("{} {}", number(loss.count), loss.items);
+    let (mut subject, were, wait) = match loss.count {
+        1 => (format!("One of the {}", loss.items), "was", "waits"),
+        count => (format!("{} {}", number(count), loss.items), "were", "wait"),
+    };
     if !hosts.is_empty() {
         subject += &format!(" for {hosts}");
     }
@@ -234,8 +237,8 @@ fn loss_title(loss: &RecentLoss, problem: &Problem) -> String {
         Some(cause) if cause.is_uncertain() => {
             format!("{subject} may have been lost because {}", cause.description())
         }
-        Some(cause) => format!("{subject} were lost because {}", cause.description()),
-        None => format!("{subject} were rejected, and wait for a replay"),
+        Some(cause) => format!("{subject} {were} lost because {}", cause.description()),
+        None => format!("{subject} {were} rejected, and {wait} for a replay"),
     }
 }
 
