@@ -71,6 +71,19 @@ pub(crate) fn group<'a, T>(
     groups
 }
 
+/// Joins the parts of each tenant, which [`Tenant::part`] has made. Queues account for the bytes of a part,
+/// but a small one takes several times as much memory.
+pub(crate) fn concatenate(telemetry: Telemetry) -> Telemetry {
+    let tenants = Vec::from_iter(telemetry.parts().iter().map(|part| Tenant(part.origin.clone())));
+
+    let mut joined = Telemetry::empty(telemetry.kind());
+    for (tenant, parts) in group(tenants.iter().zip(telemetry.parts())) {
+        let request = Vec::from_iter(parts.iter().map(|part| &part.bytes[..])).concat();
+        joined.push(tenant.part(request, parts.iter().map(|part| part.items).sum()));
+    }
+    joined
+}
+
 /// The request metadata that the exporters behind a component forward.
 ///
 /// A key is never removed, because an exporter that is being reloaded reports none.

@@ -6,7 +6,31 @@ use otlp::{Kind, MetricKind, Telemetry, Temporality};
 use super::{ResourceSeries, Resources, Series, SpanMetrics, Table};
 use crate::connector::flush_clock::zero_range;
 use crate::connector::totals::Accumulator;
-use crate::tenant;
+use crate::tenant::{self, Tenant};
+
+/// A request ends at this size. One large request would be copied as it grows, and again when it is split.
+const REQUEST_BYTES: usize = 256 << 10;
+/// The most points of a metric that are written before the size is checked.
+const GROUP_POINTS: usize = 1000;
+
+/// Collects the points of a tenant in requests of a moderate size.
+struct Requests<'a> {
+    tenant: &'a Tenant,
+    output: &'a mut Telemetry,
+    current: Vec<u8>,
+    points: usize,
+}
+
+impl Requests<'_> {
+    /// Moves the current request to the output.
+    fn finish(&mut self) {
+        if self.points > 0 {
+            self.output.push(self.tenant.part(self.current.clone(), self.points));
+            self.current.clear();
+            self.points = 0;
+        }
+    }
+}
 
 /// Which points of a flush are written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,14 +60,13 @@ impl SpanMetrics {
 
         let mut output = Telemetry::empty(Kind::Metrics);
         for (tenant, group) in tenant::group(resources.iter().map(|((tenant, _), series)| (tenant, series))) {
-            let mut out = Vec::new();
-            let mut count = 0;
+            let mut requests = Requests { tenant, output: &mut output, current: Vec::new(), points: 0 };
             for resource in group {
                 for points in passes {
-                    count += self.write(resource, *points, period, &mut out);
+                    self.write(resource, *points, period, &mut requests);
                 }
             }
-            output.push(tenant.part(out, count));
+            requests.finish();
         }
 
         for resource in resources.values_mut() {
@@ -55,27 +78,38 @@ impl SpanMetrics {
         output
     }
 
-    /// Writes the points of a resource, if it has any, and returns their number.
+    /// Writes the points of a resource, if it has any.
     fn write(
         &self,
         resource: &ResourceSeries,
         points: Points,
         period: TimeRange,
-        out: &mut Vec<u8>,
-    ) -> usize {
+        requests: &mut Requests<'_>,
+    ) {
         let calls = points.select(&resource.calls, period);
         let durations = points.select(&resource.durations, period);
         let events = points.select(&resource.events, period);
 
-        let count = calls.len() + durations.len() + events.len();
-        if count > 0 {
-            encode::resource(&resource.resource_message, "spanmetricsconnector", out, |out| {
-                self.write_counter("calls", &calls, points, out);
-                self.write_durations(&durations, points, out);
-                self.write_counter("events", &events, points, out);
-            });
+        for number in 0..calls.len().max(durations.len()).max(events.len()).div_ceil(GROUP_POINTS) {
+            let calls = nth_group(&calls, number);
+            let durations = nth_group(&durations, number);
+            let events = nth_group(&events, number);
+
+            encode::resource(
+                &resource.resource_message,
+                "spanmetricsconnector",
+                &mut requests.current,
+                |out| {
+                    self.write_counter("calls", calls, points, out);
+                    self.write_durations(durations, points, out);
+                    self.write_counter("events", events, points, out);
+                },
+            );
+            requests.points += calls.len() + durations.len() + events.len();
+            if requests.current.len() >= REQUEST_BYTES {
+                requests.finish();
+            }
         }
-        count
     }
 
     fn write_counter(&self, name: &str, selected: &[Selected<'_, u64>], points: Points, out: &mut Vec<u8>) {
@@ -147,6 +181,10 @@ impl Points {
         });
         selected.collect()
     }
+}
+
+fn nth_group<T>(selected: &[T], number: usize) -> &[T] {
+    selected.chunks(GROUP_POINTS).nth(number).unwrap_or_default()
 }
 
 fn commit<T: Accumulator>(table: &mut Table<T>) {

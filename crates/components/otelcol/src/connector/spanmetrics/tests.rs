@@ -155,3 +155,20 @@ fn instance_has_the_attributes_of_its_latest_process() {
     });
     assert_eq!(Vec::from_iter(versions), ["2"]);
 }
+
+#[test]
+fn large_flush_has_every_point_in_requests_below_a_mebibyte() {
+    static BUDGET: memory::Budget = memory::Budget::new(1 << 30);
+    let fixture = Fixture::new(&BUDGET);
+    fixture.send("shop", 0..4500);
+
+    let period = otlp::encode::TimeRange { start: 1_000_000_000, end: 61_000_000_000 };
+    let output = fixture.connector.emit(&mut fixture.connector.state.lock().resources, period);
+
+    // Calls and durations each have a zero and a value.
+    assert_eq!(output.items(), 4 * 4500);
+    for part in output.parts() {
+        assert!(part.bytes.len() < 1 << 20);
+        assert_eq!(Telemetry::validate(Kind::Metrics, part.bytes.clone()).unwrap().items(), part.items);
+    }
+}

@@ -1,28 +1,42 @@
 //! The open traces and the recent decisions. They do not depend on the policies, so a reload keeps them.
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use component::StateCharge;
-use hashbrown::{HashMap, HashSet};
 use otlp::{Kind, Part, Telemetry};
 use tokio::time::Instant;
 
 use crate::tenant::Tenant;
 
 /// The estimated memory of a buffered trace, without its spans.
-const TRACE_BYTES: usize = 256;
+const TRACE_BYTES: usize = 384;
 
-pub(super) type TraceId = Box<[u8]>;
+/// The ID of a trace. A missing one is zero, as in the OpenTelemetry Collector.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TraceId(u128);
 
+impl TraceId {
+    pub fn from_bytes(bytes: &[u8]) -> Self {
+        Self(bytes.try_into().map_or(0, u128::from_be_bytes))
+    }
+
+    pub fn to_bytes(self) -> [u8; 16] {
+        self.0.to_be_bytes()
+    }
+}
+
+/// The collections are trees, because a hash table whose keys keep changing grows to several times the size of
+/// its entries, in steps that the memory budget detects too late.
 #[derive(Default)]
 pub(super) struct State {
-    pub buffered: HashMap<TraceId, BufferedTrace>,
+    pub buffered: BTreeMap<TraceId, BufferedTrace>,
     /// Buffered traces, oldest first. May still contain traces that have been decided or moved.
     pub order: BinaryHeap<Reverse<(Instant, TraceId)>>,
     /// Traces whose root span has arrived, in order of that arrival.
     pub rooted: VecDeque<(TraceId, Instant)>,
-    pub bytes: usize,
+    /// The total of [`BufferedTrace::used_bytes`].
+    pub used_bytes: usize,
     pub kept: TraceIdCache,
     pub dropped: TraceIdCache,
     /// Those of `dropped` that were decided early.
@@ -30,27 +44,20 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Returns the estimated memory of the buffered traces.
-    pub fn used_bytes(&self) -> usize {
-        self.bytes + self.buffered.len() * TRACE_BYTES
-    }
-
     /// Returns whether a trace was kept, if its decision is cached.
-    pub fn decision(&self, id: &[u8]) -> Option<bool> {
-        if self.kept.ids.contains(id) { Some(true) } else { self.dropped.ids.contains(id).then_some(false) }
+    pub fn decision(&self, id: TraceId) -> Option<bool> {
+        if self.kept.contains(id) { Some(true) } else { self.dropped.contains(id).then_some(false) }
     }
 
     /// Removes a buffered trace.
-    pub fn remove(&mut self, id: &[u8]) -> Option<(TraceId, BufferedTrace)> {
-        let (id, trace) = self.buffered.remove_entry(id)?;
-        self.bytes -= trace.bytes;
-        Some((id, trace))
+    pub fn remove(&mut self, id: TraceId) -> Option<BufferedTrace> {
+        self.buffered.remove(&id).inspect(|trace| self.used_bytes -= trace.used_bytes())
     }
 
     /// Removes the first entry of [`State::order`], and its trace unless the entry is outdated.
     pub fn pop_oldest(&mut self) -> Option<(TraceId, BufferedTrace)> {
         let Reverse((arrived_at, id)) = self.order.pop()?;
-        if self.buffered.get(&id)?.arrived_at == arrived_at { self.remove(&id) } else { None }
+        if self.buffered.get(&id)?.arrived_at == arrived_at { Some((id, self.remove(id)?)) } else { None }
     }
 }
 
@@ -91,8 +98,15 @@ impl BufferedTrace {
         }
     }
 
-    /// Adds spans and returns their encoded size.
+    /// Returns the estimated memory, which includes the spare capacity of the requests.
+    pub fn used_bytes(&self) -> usize {
+        let used = |buffered: &BufferedSpans| buffered.request.capacity() + buffered.tenant.heap_bytes();
+        self.requests.iter().map(|buffered| TRACE_BYTES + used(buffered)).sum()
+    }
+
+    /// Adds spans and returns the growth of [`Self::used_bytes`].
     pub fn add(&mut self, tenant: &Tenant, spans: usize, encode_spans: &dyn Fn(&mut Vec<u8>)) -> usize {
+        let previously_used = self.used_bytes();
         let index = self.requests.iter().position(|other| other.tenant == *tenant).unwrap_or_else(|| {
             self.requests.reserve_exact(1);
             self.requests.push(BufferedSpans { tenant: tenant.clone(), request: Vec::new(), spans: 0 });
@@ -103,12 +117,11 @@ impl BufferedTrace {
         let previous = buffered.request.len();
         encode_spans(&mut buffered.request);
         buffered.spans += spans;
-        let added = buffered.request.len() - previous;
+        self.bytes += buffered.request.len() - previous;
 
-        self.bytes += added;
-        let tenant_bytes: usize = self.requests.iter().map(|buffered| buffered.tenant.heap_bytes()).sum();
-        self.charge.resize(TRACE_BYTES + self.bytes + tenant_bytes);
-        added
+        let used = self.used_bytes();
+        self.charge.resize(used);
+        used - previously_used
     }
 
     /// Returns one request for each tenant.
@@ -126,7 +139,7 @@ impl BufferedTrace {
 /// A bounded set of trace IDs that evicts the oldest first.
 #[derive(Default)]
 pub(super) struct TraceIdCache {
-    ids: HashSet<TraceId>,
+    ids: BTreeSet<TraceId>,
     order: VecDeque<TraceId>,
 }
 
@@ -135,17 +148,17 @@ impl TraceIdCache {
         self.order.len()
     }
 
-    pub fn contains(&self, id: &[u8]) -> bool {
-        self.ids.contains(id)
+    pub fn contains(&self, id: TraceId) -> bool {
+        self.ids.contains(&id)
     }
 
     /// Removes all IDs that `selects` accepts. Returns those among the `newest`, oldest first.
-    pub fn take_among_newest(&mut self, newest: usize, selects: impl Fn(&[u8]) -> bool) -> Vec<TraceId> {
+    pub fn take_among_newest(&mut self, newest: usize, selects: impl Fn(TraceId) -> bool) -> Vec<TraceId> {
         let first_returned = self.order.len().saturating_sub(newest);
         let mut taken = Vec::new();
 
         for (position, id) in std::mem::take(&mut self.order).into_iter().enumerate() {
-            if selects(&id) {
+            if selects(id) {
                 self.ids.remove(&id);
                 taken.extend((position >= first_returned).then_some(id));
             } else {
@@ -156,7 +169,7 @@ impl TraceIdCache {
     }
 
     pub fn add(&mut self, id: TraceId, max: usize) {
-        if self.ids.insert(id.clone()) {
+        if self.ids.insert(id) {
             self.order.push_back(id);
         }
         while self.order.len() > max {

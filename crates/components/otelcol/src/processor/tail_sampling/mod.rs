@@ -6,8 +6,8 @@ mod buffer;
 mod moved;
 mod policy;
 
-use std::borrow::Cow;
 use std::cmp::Reverse;
+use std::collections::btree_map::Entry;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,7 +17,6 @@ use component::{
     Admission, Buffering, BuildError, DropRecorder, Fanout, Flush, Parts, Setup, StateCharge, StateLimit,
     Transform,
 };
-use hashbrown::hash_map::EntryRef;
 use model::flow::{Capacity, Consume as _, Signal as _};
 use otlp::{Kind, Otlp, RequestWriter, Resource, Span, Telemetry};
 use parking_lot::{Mutex, MutexGuard};
@@ -25,7 +24,7 @@ use prometheus::{IntCounter, IntCounterVec, IntGauge};
 use tokio::time::Instant;
 
 use super::statements::StatementFailures;
-use crate::tenant::{Tenant, TenantKeys};
+use crate::tenant::{self, Tenant, TenantKeys};
 use crate::{Consumer, Exports, flush};
 pub use arguments::Arguments;
 use buffer::{BufferedTrace, State, TraceId};
@@ -36,9 +35,11 @@ use self_metrics::LossCause;
 const DECISION_BYTES: usize = 96;
 /// Each of the two decision caches may use the memory limit divided by this.
 const DECISIONS_DIVISOR: usize = 10;
+/// The buffered memory that is decided and forwarded in one step. Deciding a trace needs further memory.
+const STEP_BYTES: usize = 1 << 20;
 
 /// The trace ID and the content of a span.
-type EncodedSpan<'a> = (Cow<'a, [u8]>, &'a [u8]);
+type EncodedSpan<'a> = (TraceId, &'a [u8]);
 
 /// The `otelcol.processor.tail_sampling` component.
 pub struct TailSampling {
@@ -74,7 +75,7 @@ enum Arrival {
 
 /// The spans of one trace within one scope of a request.
 struct Fragment<'a> {
-    trace_id: &'a [u8],
+    trace_id: TraceId,
     spans: usize,
     has_root: bool,
     /// Appends the spans with their resource and scope to an export request.
@@ -257,12 +258,14 @@ impl TailSampling {
             for scope_group in group.scopes() {
                 let scope = scope_group.scope();
                 spans.clear();
-                spans.extend(scope_group.spans().map(|span| (span.trace_id(), span.content())));
-                spans.sort_by(|(left, _), (right, _)| left.cmp(right));
+                spans.extend(
+                    scope_group.spans().map(|span| (TraceId::from_bytes(&span.trace_id()), span.content())),
+                );
+                spans.sort_by_key(|(id, _)| *id);
 
                 for of_trace in spans.chunk_by(|(left, _), (right, _)| left == right) {
                     let fragment = Fragment {
-                        trace_id: &of_trace[0].0,
+                        trace_id: of_trace[0].0,
                         spans: of_trace.len(),
                         has_root: tracks_roots && of_trace.iter().any(|(_, span)| Span::new(span).is_root()),
                         encode: &|out| write_spans(&resource, &scope, of_trace, out),
@@ -279,7 +282,7 @@ impl TailSampling {
                     }
 
                     // The input can exceed the limit many times over between two ticks.
-                    if state.used_bytes() > self.limit.max_bytes() {
+                    if state.used_bytes > self.limit.max_bytes() {
                         MutexGuard::unlocked(&mut state, || self.decide(Flush::Due, next));
                     }
                 }
@@ -310,45 +313,77 @@ impl TailSampling {
         let id = fragment.trace_id;
         let (Arrival::New(arrived_at) | Arrival::Moved { arrived_at, .. }) = arrival;
 
-        let trace = match state.buffered.entry_ref(id) {
-            EntryRef::Occupied(entry) => entry.into_mut(),
-            EntryRef::Vacant(entry) => {
+        let trace = match state.buffered.entry(id) {
+            Entry::Occupied(entry) => entry.into_mut(),
+            Entry::Vacant(entry) => {
                 self.metrics.new.inc_by(u64::from(matches!(arrival, Arrival::New(_))));
-                state.order.push(Reverse((arrived_at, id.into())));
-                entry.insert_with_key(id.into(), BufferedTrace::new(arrived_at, self.limit.charge(0)))
+                state.order.push(Reverse((arrived_at, id)));
+                entry.insert(BufferedTrace::new(arrived_at, self.limit.charge(0)))
             }
         };
-        state.bytes += trace.add(tenant, fragment.spans, fragment.encode);
+        state.used_bytes += trace.add(tenant, fragment.spans, fragment.encode);
 
         if let Arrival::Moved { moves, .. } = arrival {
             trace.moves = trace.moves.max(moves);
             if arrived_at > trace.arrived_at {
                 trace.arrived_at = arrived_at;
-                state.order.push(Reverse((arrived_at, id.into())));
+                state.order.push(Reverse((arrived_at, id)));
             }
         }
 
         let max_bytes = self.arguments.maximum_trace_size_bytes;
         if max_bytes > 0 && trace.bytes > max_bytes {
-            if let Some((_, trace)) = state.remove(id) {
+            if let Some(trace) = state.remove(id) {
                 self.dropped.record(&trace.into_telemetry(), DropReason::TooLarge);
             }
-            self.record_decision(state, id.into(), false);
+            self.record_decision(state, id, false);
         } else if fragment.has_root {
-            state.rooted.push_back((id.into(), Instant::now()));
+            state.rooted.push_back((id, Instant::now()));
         }
     }
 
     /// Decides the traces that are due, and forwards those that are kept.
     fn decide(&self, flush: Flush, next: &Fanout<Otlp>) {
+        let max_bytes = self.retained_bytes();
+
+        loop {
+            let (due, has_more) = self.take_due(flush, max_bytes);
+            let kept = self.sample(due, flush);
+            if !kept.is_empty() {
+                flush::forward(tenant::concatenate(kept), next);
+            }
+            if !has_more {
+                break;
+            }
+        }
+
+        let state = self.state.lock();
+        self.decisions_charge
+            .lock()
+            .resize((state.kept.len() + state.dropped.len() + state.dropped_early.len()) * DECISION_BYTES);
+    }
+
+    /// Returns the memory that the buffered traces may keep.
+    fn retained_bytes(&self) -> usize {
+        let state = self.state.lock();
+        // Free a quarter of the buffer at once, so that early decisions are forwarded in batches.
+        if state.buffered.is_empty() || self.limit.allows(0) {
+            self.limit.max_bytes()
+        } else {
+            state.used_bytes.min(self.limit.max_bytes()) / 4 * 3
+        }
+    }
+
+    /// Records a decision for each trace, and returns those that are kept.
+    fn sample(&self, due: Vec<(TraceId, BufferedTrace)>, flush: Flush) -> Telemetry {
         let is_dropped = flush == Flush::All && self.arguments.drop_pending_traces_on_shutdown;
         let mut kept = Telemetry::empty(Kind::Traces);
 
-        for (id, buffered_trace) in self.take_due(flush) {
+        for (id, buffered_trace) in due {
             let is_early = buffered_trace.is_early;
             let trace = buffered_trace.into_telemetry();
             // Spans that arrived while their trace was being decided follow that earlier decision.
-            let previous = self.state.lock().decision(&id);
+            let previous = self.state.lock().decision(id);
             let outcome = match previous {
                 Some(true) => Ok(()),
                 Some(false) => Err(DropReason::EarlierDecision),
@@ -358,7 +393,7 @@ impl TailSampling {
 
             let is_lost = is_early && matches!(outcome, Err(DropReason::NoMatch(_)));
             if is_lost {
-                self.state.lock().dropped_early.add(id.clone(), self.non_sampled_cache_size());
+                self.state.lock().dropped_early.add(id, self.non_sampled_cache_size());
             }
 
             self.record_decision(&mut self.state.lock(), id, outcome.is_ok());
@@ -370,16 +405,7 @@ impl TailSampling {
                 Err(reason) => self.dropped.record(&trace, reason),
             }
         }
-
-        let state = self.state.lock();
-        self.decisions_charge
-            .lock()
-            .resize((state.kept.len() + state.dropped.len() + state.dropped_early.len()) * DECISION_BYTES);
-        drop(state);
-
-        if !kept.is_empty() {
-            flush::forward(kept, next);
-        }
+        kept
     }
 
     fn record_decision(&self, state: &mut State, id: TraceId, keep: bool) {
@@ -404,22 +430,21 @@ impl TailSampling {
         configured.max(self.arguments.num_traces).min(self.max_decisions)
     }
 
-    /// Removes and returns the traces that are due, and the oldest traces while a limit is exceeded.
-    fn take_due(&self, flush: Flush) -> Vec<(TraceId, BufferedTrace)> {
+    /// Removes one step of the traces that are due, and of the oldest traces while a limit is exceeded. Also
+    /// returns whether the step is full.
+    fn take_due(&self, flush: Flush, max_bytes: usize) -> (Vec<(TraceId, BufferedTrace)>, bool) {
         let Arguments { decision_wait, decision_wait_after_root_received: after_root, num_traces, .. } =
             &self.arguments;
         let mut state = self.state.lock();
         let mut due = Vec::new();
-        // Free a quarter of the buffer at once, so that early decisions are forwarded in batches.
-        let max_bytes = if state.buffered.is_empty() || self.limit.allows(0) {
-            self.limit.max_bytes()
-        } else {
-            state.used_bytes().min(self.limit.max_bytes()) / 4 * 3
-        };
+        let used_at_start = state.used_bytes;
+        let is_full = |state: &State| used_at_start - state.used_bytes >= STEP_BYTES;
 
-        while let Some(Reverse((arrived_at, _))) = state.order.peek() {
+        while !is_full(&state)
+            && let Some(Reverse((arrived_at, _))) = state.order.peek()
+        {
             let is_due = arrived_at.elapsed() >= *decision_wait;
-            let is_over_limit = state.buffered.len() > *num_traces || state.used_bytes() > max_bytes;
+            let is_over_limit = state.buffered.len() > *num_traces || state.used_bytes > max_bytes;
             if !is_due && !is_over_limit && flush == Flush::Due {
                 break;
             }
@@ -435,14 +460,15 @@ impl TailSampling {
             // A reload may have disabled the setting.
             state.rooted.clear();
         }
-        while state.rooted.front().is_some_and(|(_, arrived_at)| arrived_at.elapsed() >= *after_root) {
-            if let Some((id, _)) = state.rooted.pop_front() {
-                due.extend(state.remove(&id));
-            }
+        while !is_full(&state)
+            && let Some((id, _)) =
+                state.rooted.pop_front_if(|(_, rooted_at)| rooted_at.elapsed() >= *after_root)
+        {
+            due.extend(state.remove(id).map(|trace| (id, trace)));
         }
 
         self.metrics.buffered.set(state.buffered.len() as i64);
-        due
+        (due, is_full(&state))
     }
 
     /// Evaluates the policies. An error is the reason for dropping the trace (`makeDecision` in

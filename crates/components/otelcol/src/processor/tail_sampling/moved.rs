@@ -35,18 +35,18 @@ enum Progress {
 
 impl MovedState for MovedTrace {
     fn key(&self) -> RoutingKey {
-        RoutingKey::of_trace(&self.id)
+        RoutingKey::of_trace(&self.id.to_bytes())
     }
 
     fn size(&self) -> usize {
         match &self.progress {
-            Progress::Kept => self.id.len(),
-            Progress::Open { spans, .. } => self.id.len() + message::part_size(spans),
+            Progress::Kept => size_of::<TraceId>(),
+            Progress::Open { spans, .. } => size_of::<TraceId>() + message::part_size(spans),
         }
     }
 
     fn write(&self, out: &mut Vec<u8>) {
-        message::write_prefixed(&self.id, out);
+        message::write_prefixed(&self.id.to_bytes(), out);
 
         match &self.progress {
             Progress::Kept => out.push(KEPT_TAG),
@@ -59,7 +59,7 @@ impl MovedState for MovedTrace {
     }
 
     fn read(input: &mut &[u8], message: &Bytes) -> Result<Self, MessageError> {
-        let id = input.take_prefixed()?.into();
+        let id = TraceId::from_bytes(input.take_prefixed()?);
 
         let progress = match input.take_u8()? {
             KEPT_TAG => Progress::Kept,
@@ -83,16 +83,16 @@ impl Routed for TailSampling {
     }
 
     fn take_foreign(&self, is_foreign: &dyn Fn(RoutingKey) -> bool) -> Vec<MovedTrace> {
-        let is_foreign = |id: &[u8]| is_foreign(RoutingKey::of_trace(id));
+        let is_foreign = |id: TraceId| is_foreign(RoutingKey::of_trace(&id.to_bytes()));
 
         let mut state = self.state.lock();
-        let open = state.buffered.extract_if(|id, trace| {
-            let is_foreign = is_foreign(id);
+        let open = state.buffered.extract_if(.., |id, trace| {
+            let is_foreign = is_foreign(*id);
             trace.is_stranded = is_foreign && trace.moves >= MAX_MOVES;
             is_foreign && !trace.is_stranded
         });
         let open: Vec<_> = open.collect();
-        state.bytes -= open.iter().map(|(_, trace)| trace.bytes).sum::<usize>();
+        state.used_bytes -= open.iter().map(|(_, trace)| trace.used_bytes()).sum::<usize>();
         self.metrics.buffered.set(state.buffered.len() as i64);
 
         // A whole cache would displace even the newest decisions of the receiver.
@@ -107,10 +107,7 @@ impl Routed for TailSampling {
             let moves = trace.moves + 1;
 
             for spans in trace.into_parts().flat_map(|part| message::pieces(Kind::Traces, part)) {
-                moved.push(MovedTrace {
-                    id: id.clone(),
-                    progress: Progress::Open { spans, remaining, moves },
-                });
+                moved.push(MovedTrace { id, progress: Progress::Open { spans, remaining, moves } });
             }
         }
         moved

@@ -74,9 +74,22 @@ fn traces_beyond_the_memory_limit_are_decided_without_waiting_for_a_tick() {
     harness.sampling.limit = StateLimit::with_budget(&BUDGET, &metrics, "x", "traces", 4).unwrap();
     let spans: Vec<Json> = (1..=100).map(|trace| span(trace, 10, json!({}))).collect();
     harness.send(&spans);
-    assert!(harness.sampling.state.lock().used_bytes() <= 4000);
+    assert!(harness.sampling.state.lock().used_bytes <= 4000);
     harness.sampling.release(Flush::All, &harness.next);
     assert_eq!(harness.kept(), (1..=100).collect::<Vec<u8>>());
+}
+
+#[test]
+fn many_small_traces_are_forwarded_in_a_few_requests() {
+    let harness = Harness::new("policy {\nname = \"all\"\ntype = \"always_sample\"\n}");
+    let spans = Vec::from_iter((1..=10_000).map(|trace| json!({"traceId": format!("{trace:032x}")})));
+    harness.send(&spans);
+    harness.sampling.release(Flush::All, &harness.next);
+
+    let forwarded = harness.collected.take();
+    assert_eq!(forwarded.iter().flat_map(Telemetry::spans).count(), 10_000);
+    assert!((2..10).contains(&forwarded.iter().flat_map(Telemetry::parts).count()));
+    assert_eq!(harness.sampling.state.lock().used_bytes, 0);
 }
 
 #[test]
