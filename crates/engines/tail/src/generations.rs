@@ -1,7 +1,7 @@
 //! Finds the rotated files of a log: files in the same directory, compressed or not, whose names add a number
 //! or a date to the log's name.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
@@ -79,6 +79,11 @@ impl Generation {
             .unwrap_or(ContentMatch::Different)
     }
 
+    /// Returns the creation time, unless the file is a copy that has kept the time of its original.
+    fn first_write(&self) -> Option<i64> {
+        self.created.filter(|created| *created <= self.modified)
+    }
+
     /// Whether the file is known to have existed before `time`.
     pub fn is_created_before(&self, time: i64) -> bool {
         self.created.is_some_and(|created| created < time)
@@ -136,16 +141,29 @@ pub(crate) fn search<T>(path: &Path, mut find: impl FnMut(Vec<Generation>) -> T)
     find(list(path).0)
 }
 
-/// Sorts by the time of the last write. An archive may have the time of its compression instead, which with
-/// delayed compression is later than the last write to the next file. The names decide in that case.
+/// Sorts by the time of the last write, with two exceptions:
+///
+/// - A writer may keep a file open after its rotation. The creation of the next file counts in that case.
+/// - An archive may have the time of its compression, which with delayed compression is later than the last
+///   write to the next file. The names decide in that case.
 fn sort(files: &mut [Generation]) {
-    let plain = files.iter().filter(|file| file.format.is_none());
-    let plain: Vec<_> = plain.map(|file| (file.scheme.clone(), file.rank, file.modified)).collect();
+    let plain = Vec::from_iter(files.iter().filter(|file| file.format.is_none()));
+    let starts =
+        BTreeSet::from_iter(plain.iter().filter_map(|file| Some((file.scheme.clone(), file.first_write()?))));
+    let rotated_at = |file: &Generation| {
+        let later =
+            |time: i64| (file.scheme.clone(), time.saturating_add(1))..=(file.scheme.clone(), i64::MAX);
+        let next = file.first_write().and_then(|time| starts.range(later(time)).next());
+        next.map_or(file.modified, |(_, time)| file.modified.min(*time))
+    };
+    let plain =
+        Vec::from_iter(plain.into_iter().map(|file| (file.scheme.clone(), file.rank, rotated_at(file))));
+
     files.sort_by_cached_key(|file| {
-        let mut last_write = file.modified;
+        let mut last_write = if file.format.is_none() { rotated_at(file) } else { file.modified };
         if file.format.is_some() && file.created.is_none_or(|created| created <= file.modified) {
             let newer = plain.iter().filter(|(scheme, rank, _)| *rank > file.rank && *scheme == file.scheme);
-            last_write = newer.fold(last_write, |last_write, (.., modified)| last_write.min(*modified));
+            last_write = newer.fold(last_write, |last_write, (.., time)| last_write.min(*time));
         }
         (last_write, file.rank)
     });

@@ -533,6 +533,35 @@ fn old_worker_is_followed_while_others_write_to_later_files() {
     }
 }
 
+#[cfg(unix)]
+#[test]
+fn files_between_an_old_workers_file_and_the_current_one_are_read() {
+    for (is_stopped, written_late) in [(false, &[4][..]), (true, &[4]), (true, &[2, 3, 4])] {
+        let mut fixture = Fixture::new();
+        fixture.write(1);
+        run_for(&mut fixture, 4);
+        if is_stopped {
+            fixture.kill();
+        }
+
+        for _ in 0..4 {
+            fixture.wait_for_mtime_change();
+            fixture.rotate_by_rename();
+            fixture.write(1);
+        }
+        for number in written_late {
+            fixture.wait_for_mtime_change();
+            fixture.append_to(&format!("app.log.{number}"), "old\n");
+        }
+        run_for(&mut fixture, 30);
+
+        let (old, numbered): (Vec<_>, Vec<_>) =
+            fixture.sink.lines().into_iter().partition(|line| line == "old");
+        assert_eq!((old.len(), numbered.len()), (written_late.len(), 5), "{is_stopped}");
+        assert!(numbered.is_sorted(), "{numbered:?}");
+    }
+}
+
 #[test]
 fn rotated_file_that_grows_and_is_compressed_during_a_stop_is_finished() {
     for includes_rotated in [false, true] {
