@@ -30,7 +30,8 @@ def hooks(release: Release) -> str:
     output = upgrade(release, MISSPELLED, "--set validation.allowLostJobs=true")
     assert "prometheus.scrape.pods" in output, f"the plan is not printed: {output}"
     expect_running(release, "prometheus_io_scape")
-    assert "1 -> 0 targets" in release.kubectl(f"logs job/{release.name}-plan")
+    # The job also has the annotated pods of the checks that run at the same time.
+    assert " -> 0 targets, LOSES ALL TARGETS" in release.kubectl(f"logs job/{release.name}-plan")
 
     helm(release, f"helm rollback {release.name} 1 --namespace {release.namespace} --wait")
     expect_running(release, "prometheus_io_scrape")
