@@ -144,8 +144,8 @@ pub(crate) fn search<T>(path: &Path, mut find: impl FnMut(Vec<Generation>) -> T)
 /// Sorts by the time of the last write, with two exceptions:
 ///
 /// - A writer may keep a file open after its rotation. The creation of the next file counts in that case.
-/// - An archive may have the time of its compression, which with delayed compression is later than the last
-///   write to the next file. The names decide in that case.
+/// - An archive may have the time of such a write, or of its compression. The names decide if the file that
+///   they make newer is uncompressed, or was compressed later.
 fn sort(files: &mut [Generation]) {
     let plain = Vec::from_iter(files.iter().filter(|file| file.format.is_none()));
     let starts =
@@ -156,16 +156,19 @@ fn sort(files: &mut [Generation]) {
         let next = file.first_write().and_then(|time| starts.range(later(time)).next());
         next.map_or(file.modified, |(_, time)| file.modified.min(*time))
     };
-    let plain =
-        Vec::from_iter(plain.into_iter().map(|file| (file.scheme.clone(), file.rank, rotated_at(file))));
+    let last_write = |file: &Generation| if file.format.is_none() { rotated_at(file) } else { file.modified };
+    let compressed_at = |file: &Generation| if file.format.is_none() { Some(i64::MAX) } else { file.created };
+    let facts = |file: &Generation| (file.scheme.clone(), file.rank, compressed_at(file), last_write(file));
+    let all = Vec::from_iter(files.iter().map(facts));
 
     files.sort_by_cached_key(|file| {
-        let mut last_write = if file.format.is_none() { rotated_at(file) } else { file.modified };
-        if file.format.is_some() && file.created.is_none_or(|created| created <= file.modified) {
-            let newer = plain.iter().filter(|(scheme, rank, _)| *rank > file.rank && *scheme == file.scheme);
-            last_write = newer.fold(last_write, |last_write, (.., time)| last_write.min(*time));
+        if file.format.is_none() {
+            return (last_write(file), file.rank);
         }
-        (last_write, file.rank)
+        let newer = all.iter().filter(|(scheme, rank, compressed_at, _)| {
+            *rank > file.rank && *compressed_at > file.created && *scheme == file.scheme
+        });
+        (newer.fold(file.modified, |earliest, (.., time)| earliest.min(*time)), file.rank)
     });
 }
 

@@ -562,6 +562,32 @@ fn files_between_an_old_workers_file_and_the_current_one_are_read() {
     }
 }
 
+#[cfg(unix)]
+#[test]
+fn files_after_the_archive_of_an_old_workers_file_are_read() {
+    for further_rotations in 1..=3 {
+        let mut fixture = Fixture::new();
+        fixture.write(1);
+        run_for(&mut fixture, 4);
+        fixture.kill();
+
+        fixture.wait_for_mtime_change();
+        fixture.rotate_by_rename();
+        fixture.write(1);
+        fixture.wait_for_mtime_change();
+        fixture.append_to("app.log.1", "old\n");
+        for _ in 0..further_rotations {
+            fixture.wait_for_mtime_change();
+            fixture.rotate_by_rename();
+            fixture.compress(2);
+            fixture.write(1);
+        }
+        run_for(&mut fixture, 30);
+
+        assert_eq!(fixture.sink.lines().len(), 3 + further_rotations, "{:?}", fixture.sink.lines());
+    }
+}
+
 #[test]
 fn rotated_file_that_grows_and_is_compressed_during_a_stop_is_finished() {
     for includes_rotated in [false, true] {
