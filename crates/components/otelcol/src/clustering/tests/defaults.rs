@@ -58,9 +58,7 @@ async fn only_nodes_of_the_same_group_share_traces() {
     nodes.iter().for_each(|node| node.send(spans(0..40, 1)));
     sleep(31 * SECOND).await;
 
-    let sizes = nodes
-        .each_ref()
-        .map(|node| Vec::from_iter(node.output().iter().flat_map(Telemetry::parts).map(|part| part.items)));
+    let sizes = nodes.each_ref().map(|node| trace_sizes(&node.output()));
     assert_eq!(sizes[..2].concat(), [2; 40]);
     assert_eq!(sizes[2..], [[1; 40]; 3]);
     assert!(nodes.iter().all(|node| node.component.problem().is_none()));

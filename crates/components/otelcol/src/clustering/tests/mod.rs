@@ -233,6 +233,17 @@ fn deltas(time: u64) -> Telemetry {
     request(Kind::Metrics, &json!({"resourceMetrics": Vec::from_iter((0..20).map(resource))}))
 }
 
+/// Returns the number of spans of each decided trace. Those of one decision are adjacent in one part, so a
+/// trace that was decided in pieces has several entries.
+fn trace_sizes(output: &[Telemetry]) -> Vec<usize> {
+    let sizes_in = |part: &Part| {
+        let telemetry = Telemetry::from_part(Kind::Traces, part.content());
+        let ids = Vec::from_iter(telemetry.spans().map(|span| span.trace_id().into_owned()));
+        Vec::from_iter(ids.chunk_by(|left, right| left == right).map(<[_]>::len))
+    };
+    output.iter().flat_map(Telemetry::parts).flat_map(sizes_in).collect()
+}
+
 /// Returns how many of the totals have this value.
 fn totals_of(value: u32, output: &[Telemetry]) -> usize {
     let parts = output.iter().flat_map(Telemetry::parts);
@@ -378,9 +389,7 @@ async fn trace_that_reaches_the_wrong_node_moves_to_its_owner() {
     nodes[0].send(spans(0..40, 1));
     sleep(31 * SECOND).await;
 
-    let traces = nodes.each_ref().map(|node| {
-        node.output().iter().flat_map(Telemetry::parts).map(|part| part.items).collect::<Vec<_>>()
-    });
+    let traces = nodes.each_ref().map(|node| trace_sizes(&node.output()));
     assert_eq!(traces.concat(), [2; 40]);
 }
 
@@ -409,7 +418,7 @@ async fn nodes_that_are_both_full_apply_backpressure_and_recover() {
 
     sleep(31 * SECOND).await;
     let output = [nodes[0].output(), nodes[1].output()].concat();
-    assert_eq!(Vec::from_iter(output.iter().flat_map(Telemetry::parts).map(|part| part.items)), [2; 1000]);
+    assert_eq!(trace_sizes(&output), [2; 1000]);
     assert!(nodes.iter().all(|node| node.ring_nodes() == 2 && node.component.problem().is_none()));
 }
 
@@ -447,7 +456,7 @@ async fn enabling_and_disabling_keeps_open_and_queued_traces() {
 
     sleep(31 * SECOND).await;
     let output = [nodes[0].output(), nodes[1].output()].concat();
-    let sizes = Vec::from_iter(output.iter().flat_map(Telemetry::parts).map(|part| part.items));
+    let sizes = trace_sizes(&output);
     assert_eq!([1, 2].map(|size| sizes.iter().filter(|other| **other == size).count()), [40, 40]);
 }
 
@@ -575,7 +584,7 @@ async fn full_queues_of_a_backend_outage_split_no_trace() {
     for node in &nodes {
         assert_eq!(node.ring_nodes(), 2);
         *node.exporter.capacity.lock() = Capacity::Available;
-        sizes.extend(node.output().iter().flat_map(Telemetry::parts).map(|part| part.items));
+        sizes.extend(trace_sizes(&node.output()));
     }
     assert_eq!(sizes, [2; 40]);
 }
