@@ -6,9 +6,11 @@
 metadata:
   annotations:
     kubectl.kubernetes.io/default-container: collector
-    {{- /* A leaving pod transfers its queues to its peers, and Alloy's chart has no volume, so it need not keep a node alive. */}}
+    {{- /* A leaving pod transfers its queues to its peers, so the volume need not keep a node alive. */}}
+    {{- /* Neither does it for values of Alloy's chart, whose pods have no such volume unless their file system is read-only. */}}
+    {{- $isOptionalVolume := not (or .Values.preset ($alloy.securityContext | default dict).readOnlyRootFilesystem) }}
     {{- $evictionKey := "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" }}
-    {{- if and $hasEmptyDir (or $alloy.clustering.enabled (not .Values.preset)) (not (hasKey ($controller.podAnnotations | default dict) $evictionKey)) }}
+    {{- if and $hasEmptyDir (or $alloy.clustering.enabled $isOptionalVolume) (not (hasKey ($controller.podAnnotations | default dict) $evictionKey)) }}
     {{ $evictionKey }}: {{ $storage }}
     {{- end }}
     {{- with $controller.podAnnotations }}
