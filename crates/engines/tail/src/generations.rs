@@ -144,8 +144,8 @@ pub(crate) fn search<T>(path: &Path, mut find: impl FnMut(Vec<Generation>) -> T)
 /// Sorts by the time of the last write, with two exceptions:
 ///
 /// - A writer may keep a file open after its rotation. The creation of the next file counts in that case.
-/// - An archive may have the time of such a write, or of its compression. The names decide if the file that
-///   they make newer is uncompressed, or was compressed later.
+/// - An archive may have the time of such a write, or of its compression. It therefore precedes each file
+///   with a newer name that is uncompressed, or was compressed later.
 fn sort(files: &mut [Generation]) {
     let plain = Vec::from_iter(files.iter().filter(|file| file.format.is_none()));
     let starts =
