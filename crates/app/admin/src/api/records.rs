@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Api;
 use crate::api::flows::FlowRecords;
-use crate::api::history::Excerpt;
+use crate::api::history::{Excerpt, History};
 use crate::api::peer_query::NodeQuery;
 
 /// The name of the file in the storage directory.
@@ -55,7 +55,8 @@ impl NodeQuery for AdoptRecords {
 
 /// Passes this node's records on. Its components must have stopped, and it must still be a member.
 pub async fn hand_over_records(api: &Api, storage: &Path) {
-    let mut records = Records { flows: api.flows.take_records(&api.controller), history: api.history.take() };
+    // The history reads the losses from the flows, so it is taken first.
+    let mut records = Records { history: History::take(api), flows: api.flows.take_records(&api.controller) };
 
     let offer = async {
         let Some(cluster) = &api.cluster else { return false };

@@ -66,8 +66,9 @@ impl History {
     }
 
     /// Removes and returns the events of a node that stops. Its problems end now.
-    pub(crate) fn take(&self) -> Excerpt {
-        let mut excerpt = std::mem::take(&mut *self.0.lock());
+    pub(crate) fn take(api: &Api) -> Excerpt {
+        let mut excerpt = std::mem::take(&mut *api.history.0.lock());
+        excerpt.timeline.merge(recorder::last_losses(api));
         excerpt.timeline.set_problems(Vec::new(), recorder::millis(std::time::SystemTime::now()));
         excerpt
     }

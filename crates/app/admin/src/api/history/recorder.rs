@@ -24,6 +24,24 @@ fn describe_down_targets(problem: &Problem) -> String {
     format!("{}{}: {}", names.join(", "), if has_more { " and more" } else { "" }, problem.error)
 }
 
+/// Returns the end of each loss of a node that stops, which the last reading may have missed.
+pub(super) fn last_losses(api: &Api) -> Timeline {
+    let mut timeline = Timeline::default();
+    for problem in problems::loss_problems(api) {
+        let Some(loss) = problem.loss.filter(|_| *problem.nodes.concat() == *api.name) else { continue };
+        timeline.push(Event {
+            kind: EventKind::Problem,
+            what: problem.what,
+            component: problem.component.unwrap_or_default(),
+            detail: problem.error,
+            start_ms: loss.last_ms,
+            end_ms: Some(loss.last_ms),
+            nodes: problem.nodes.into_iter().collect(),
+        });
+    }
+    timeline
+}
+
 /// The state at the previous reading.
 pub(super) struct Recorder {
     api: Api,

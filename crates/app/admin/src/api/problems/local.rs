@@ -25,9 +25,7 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
     let mut problems: Vec<Problem> = pools.iter().map(|pool| target_problem(api, pool)).collect();
     problems.retain(|problem| !problem.nodes.is_empty());
     let down: HashSet<String> = problems.iter().filter_map(|problem| problem.component.clone()).collect();
-    let losses = api.flows.losses(&api.controller);
-    let mut missing: Vec<Problem> =
-        losses.into_iter().map(|(key, record)| loss_problem(api, key, record)).collect();
+    let mut missing = loss_problems(api);
     missing.extend(dead_letter_problems(api));
 
     let components = api.controller.components();
@@ -146,6 +144,12 @@ fn loss_problem(api: &Api, key: LossKey, record: LossRecord) -> Problem {
         nodes: vec![node],
         ..base
     }
+}
+
+/// Reports the recent losses of this node, and of those that have passed their records to it.
+pub(crate) fn loss_problems(api: &Api) -> Vec<Problem> {
+    let losses = api.flows.losses(&api.controller);
+    losses.into_iter().map(|(key, record)| loss_problem(api, key, record)).collect()
 }
 
 /// Reports the endpoints that have dead letters.

@@ -18,7 +18,7 @@ use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::ui::number;
 use crate::{Api, bad_request, respond_on_data_runtime, success};
 
-pub(crate) use local::local_problems;
+pub(crate) use local::{local_problems, loss_problems};
 use local::{problem, target_problem, unread_files};
 
 const DEAD_END: &str = "A pipeline sends nothing";
