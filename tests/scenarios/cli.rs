@@ -401,10 +401,12 @@ async fn unreachable_endpoints_are_reported_in_health_and_metrics() {
                   prometheus.exporter.self \"alive\" { }\n";
     let running = RunningCollector::start(dir.path(), config).await;
     wait_until("both components are unhealthy", Duration::from_secs(20), || async {
-        let (status, text) = running.get("/-/healthy").await;
-        status == 500
-            && text.contains("prometheus.scrape.dead")
-            && text.contains("prometheus.remote_write.dead")
+        let (_, text) = running.get("/api/v0/web/components").await;
+        let components: Vec<serde_json::Value> = serde_json::from_str(&text).unwrap();
+        let unhealthy = components.iter().filter(|component| component["health"]["state"] == "unhealthy");
+        let mut ids = Vec::from_iter(unhealthy.filter_map(|component| component["localID"].as_str()));
+        ids.sort_unstable();
+        ids == ["prometheus.remote_write.dead", "prometheus.scrape.dead"]
     })
     .await;
     let (_, scrape) = running.get("/api/v0/web/components/prometheus.scrape.dead").await;
@@ -417,7 +419,9 @@ async fn unreachable_endpoints_are_reported_in_health_and_metrics() {
             && metrics.contains("health_type=\"unhealthy\""),
         "{metrics}"
     );
-    assert_eq!(running.get("/-/ready").await.0, 200);
+    for probe in ["/-/ready", "/-/healthy"] {
+        assert_eq!(running.get(probe).await.0, 200, "{probe}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -331,6 +331,10 @@ async fn command_outputs(dir: &Path, planted: &Planted, api: &str) -> Vec<(Strin
     )
     .unwrap();
     std::fs::write(dir.join("queries.txt"), "up\n").unwrap();
+    // A plan shows the URLs of the destinations and targets that change.
+    let changed =
+        planted.config.replace("/reject", "/deny").replace("/busy", "/deny").replace("{auth", "{code");
+    std::fs::write(dir.join("changed.alloy"), changed).unwrap();
 
     let reports = [
         "status",
@@ -346,6 +350,8 @@ async fn command_outputs(dir: &Path, planted: &Planted, api: &str) -> Vec<(Strin
         "cluster simulate --add=1",
         "queue dead-letters",
         "queue replay",
+        "plan --stability.level=experimental --examples=100 changed.alloy",
+        "plan bad.alloy",
     ];
     let mut lines: Vec<String> = Vec::new();
     for report in reports {
@@ -423,6 +429,7 @@ async fn no_output_contains_a_secret_of_any_origin_and_use() {
         ("/debug/response", "no handler for /reject/xxxxx".to_owned()),
         ("alloy-support-bundle/collector-component-details", format!("http://{address}/in/xxxxx/page")),
         ("cluster delivery", format!("http://{address}/busy/xxxxx")),
+        ("plan", format!("http://{address}/deny/xxxxx")),
     ] {
         let has_text =
             outputs.iter().any(|(output, text)| output.starts_with(name) && text.contains(&expected));

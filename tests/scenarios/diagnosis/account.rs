@@ -1,7 +1,7 @@
 //! Compares the account of a cluster with what was generated and what a backend has stored, under several
 //! faults at once and across a rollout. `ACCOUNT_SEED` selects the items.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,7 +10,7 @@ use bytes::Bytes;
 use loadtest::local_cluster::{ClusterOptions, LocalCluster, Node};
 use parking_lot::Mutex;
 use prost::Message as _;
-use proto::prometheus::WriteRequest;
+use proto::prometheus::{TimeSeries, WriteRequest};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
@@ -251,7 +251,8 @@ prometheus.remote_write "out" {
 #[tokio::test(flavor = "multi_thread")]
 async fn faults_of_some_tenants_leave_the_account_and_the_verdicts_of_others_right() {
     let (stored, is_repaired) = (Stored::default(), Arc::new(AtomicBool::new(false)));
-    let (counts, accepts_ads) = (stored.clone(), is_repaired.clone());
+    let stored_orders = Arc::new(Mutex::new(BTreeSet::new()));
+    let (counts, accepts_ads, orders) = (stored.clone(), is_repaired.clone(), stored_orders.clone());
     let server = Server::start(move |request| {
         if request.uri().path() != "/write" {
             let series = if request.uri().path() == "/games" { 300 } else { 3 };
@@ -269,6 +270,10 @@ async fn faults_of_some_tenants_leave_the_account_and_the_verdicts_of_others_rig
         let written = WriteRequest::decode(&*body).unwrap();
         let samples: usize = written.timeseries.iter().map(|series| series.samples.len()).sum();
         *counts.lock().entry("samples".to_owned()).or_default() += samples as u64;
+        let is_order = |series: &&TimeSeries| series.labels[0].value == "orders";
+        for series in written.timeseries.iter().filter(is_order) {
+            orders.lock().insert(format!("{:?}", series.labels));
+        }
         build_response(204, "")
     })
     .await;
@@ -294,6 +299,9 @@ async fn faults_of_some_tenants_leave_the_account_and_the_verdicts_of_others_rig
     let (is_success, text) = run(&node, "status").await;
     assert!(!is_success && text.contains("exceeded a limit") && text.contains("429"), "{text}");
 
+    // A node starts with its share of a budget. `noise` can be one of the hundred series, and shop has three.
+    wait_until("games has used its whole budget", TIMEOUT, async || stored_orders.lock().len() >= 99 + 3)
+        .await;
     for node in cluster.nodes() {
         node.reconfigure(&config("")).await.unwrap();
     }
