@@ -31,6 +31,9 @@ pub(super) struct Report {
     /// The workloads of the label values that the last grant listed as [`Grant::scarce`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) workloads: BTreeMap<String, WorkloadUsages>,
+    /// The size of the copy of its pushed series.
+    #[serde(default)]
+    pub(super) pieces: usize,
 }
 
 /// The result of a round for one node.
@@ -45,6 +48,9 @@ pub(super) struct Grant {
     /// The budgets that reject series or are half used. The workloads of the others need no protection yet.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) scarce: BTreeMap<String, Totals>,
+    /// The [`Report::pieces`] of all other nodes.
+    #[serde(default)]
+    pub(super) peer_pieces: usize,
 }
 
 /// The use of one budget by all nodes.
@@ -91,7 +97,14 @@ pub(super) fn initial_allowance(budget: u64, nodes: u64) -> u64 {
 
 /// Returns one grant for each report. `budget_of` returns 0 for a label value without a limit.
 pub(super) fn allocate(reports: &[Report], budget_of: impl Fn(&str) -> u64) -> Vec<Grant> {
-    let mut grants = vec![Grant { nodes: reports.len() as u64, ..Grant::default() }; reports.len()];
+    let pieces = reports.iter().map(|report| report.pieces).fold(0, usize::saturating_add);
+    let empty_grant = |report: &Report| Grant {
+        nodes: reports.len() as u64,
+        peer_pieces: pieces - report.pieces,
+        ..Grant::default()
+    };
+
+    let mut grants: Vec<Grant> = reports.iter().map(empty_grant).collect();
     let values: BTreeSet<&String> = reports.iter().flat_map(|report| report.usage.keys()).collect();
     for value in values {
         let budget = budget_of(value);

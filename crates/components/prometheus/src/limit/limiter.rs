@@ -1,7 +1,8 @@
 //! The admitted series of all sources, and their handover to other nodes.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use component::{BuildError, Setup, StateLimit};
@@ -11,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::accounts::{AccountMetrics, Accounts, Summary};
+use super::ledger::{Grant, Report};
 use super::peer_series::PeerSeries;
 use super::permissions::Permissions;
 use super::plan::Rejection;
@@ -35,6 +37,10 @@ pub(super) struct Limiter {
     /// Series that are not scraped share the key `None`, because they can arrive on any connection.
     sources: Mutex<HashMap<Option<SourceId>, SharedSource>>,
     pub(super) peer_series: ArcSwap<PeerSeries>,
+    /// The size of the last copy of this node's pushed series.
+    pub(super) own_pieces: AtomicUsize,
+    /// The size of the peers' copies according to the first grant.
+    first_peer_pieces: OnceLock<usize>,
     started: Instant,
 }
 
@@ -49,6 +55,8 @@ impl Limiter {
             state_limit: StateLimit::new(setup, "series", MEMORY_DIVISOR)?,
             sources: Mutex::default(),
             peer_series: ArcSwap::default(),
+            own_pieces: AtomicUsize::new(0),
+            first_peer_pieces: OnceLock::new(),
             started: Instant::now(),
         })
     }
@@ -56,6 +64,23 @@ impl Limiter {
     /// Returns the milliseconds since the limiter was created.
     pub(super) fn now(&self) -> u64 {
         u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// See [`Accounts::report`].
+    pub(super) fn report(&self, round: u64) -> Report {
+        Report { pieces: self.own_pieces.load(Ordering::Relaxed), ..self.accounts.report(round) }
+    }
+
+    /// See [`Accounts::apply`].
+    pub(super) fn apply(&self, round: u64, grant: &Grant) {
+        self.first_peer_pieces.get_or_init(|| grant.peer_pieces);
+        self.accounts.apply(round, grant, self.now());
+    }
+
+    /// Returns whether this node has a share of the budgets, and the pushed series of its peers.
+    pub(super) fn knows_cluster(&self) -> bool {
+        let has_copies = |pieces: &usize| self.peer_series.load().piece_count() >= *pieces;
+        self.accounts.nodes() > 0 && self.first_peer_pieces.get().is_some_and(has_copies)
     }
 
     /// See [`Source::admit`].

@@ -57,8 +57,9 @@ const STATE_FILE: &str = "limit.state";
 const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 /// The time without a grant after which the component is degraded.
 const GRANT_TIMEOUT_MS: u64 = 30_000;
-/// How long senders must retry while a starting node has no share. It covers the delay after a restart.
-const FIRST_GRANT_TIMEOUT_MS: u64 = 10_000;
+/// How long senders must retry while a starting node lacks its share or the series of its peers. It covers
+/// the delay after a restart, and the time between two copies of 300,000 series.
+const START_TIMEOUT_MS: u64 = 10_000;
 /// The maximum number of label values in the health message.
 const MAX_LISTED_VALUES: usize = 50;
 
@@ -118,12 +119,12 @@ impl Stage {
         })
     }
 
-    /// Whether the node has just started, and would drop new series that fit into their budgets.
-    fn awaits_first_grant(&self) -> bool {
+    /// Whether the node has just started, and would drop series that fit into their budgets or are admitted.
+    fn awaits_cluster(&self) -> bool {
         let limiter = &self.limiter;
-        let is_starting = limiter.reach.is_group() && limiter.now() < FIRST_GRANT_TIMEOUT_MS;
+        let is_starting = limiter.reach != Reach::Node && limiter.now() < START_TIMEOUT_MS;
 
-        self.is_enforced && is_starting && limiter.accounts.nodes() == 0
+        self.is_enforced && is_starting && !limiter.knows_cluster()
     }
 
     /// Publishes a sample of the batch to live debugging. `rejected` are the rows that are dropped.
@@ -324,7 +325,7 @@ impl Consume<Samples> for Input {
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         let stage = self.0.load();
         stage.next.walk((), visitor);
-        if stage.awaits_first_grant() {
+        if stage.awaits_cluster() {
             visitor.gate(&Capacity::Blocked);
         }
         visitor.state(&*stage.limiter);

@@ -22,6 +22,10 @@ impl PeerSeries {
         pieces.map(|piece| piece.iter().flat_map(|hash| hash.to_be_bytes()).collect()).collect()
     }
 
+    pub(super) fn piece_count(&self) -> usize {
+        self.0.len()
+    }
+
     pub(super) fn contains(&self, hash: u64) -> bool {
         let wanted = hash.to_be_bytes();
 

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -38,6 +39,7 @@ async fn send_copies(
     loop {
         let own = list_own_series(copies, limiter).await;
         limiter.accounts.set_reported_by_peers(own.reported_by_peers);
+        limiter.own_pieces.store(own.pieces.len(), Ordering::Relaxed);
 
         let interval = sender.replace(&own.pieces).await;
         tokio::time::sleep(interval).await;

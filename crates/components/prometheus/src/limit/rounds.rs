@@ -130,10 +130,10 @@ fn respond(member: &Weak<Member>, request: &Request) -> Result<Option<Report>, R
     }
     match &request.grant {
         Some(grant) => {
-            limiter.accounts.apply(request.round, grant, limiter.now());
+            limiter.apply(request.round, grant);
             Ok(None)
         }
-        None => Ok(Some(limiter.accounts.report(request.round))),
+        None => Ok(Some(limiter.report(request.round))),
     }
 }
 

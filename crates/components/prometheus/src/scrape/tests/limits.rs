@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use model::flow::Capacity;
 use model::source_state::{self, SourceId};
 use model::{Batch, LayoutBuilder, Slot};
 
@@ -332,6 +333,29 @@ async fn pushed_series_pass_at_once_on_another_node() {
 #[tokio::test(start_paused = true)]
 async fn pushed_series_of_a_crashed_node_keep_their_budget() {
     assert_pushed_series_follow_their_sender(Some(Move::CrashOf(0))).await;
+}
+
+/// So many series are copied only every three seconds, and a grant comes every second.
+#[tokio::test(start_paused = true)]
+async fn starting_node_accepts_pushes_only_once_it_knows_the_series_of_its_peers() {
+    const SERIES: usize = 100_000;
+    let pushed = |count| Batch { slot: None, ..scrape_of(1, 0..count) };
+    let network = Network::new();
+    let nodes = three_nodes(&network).await;
+
+    let (input, queue) = start_limit(&nodes[0], SERIES);
+    wait_until(|| input.capacity(()) == Capacity::Available).await;
+    input.consume(pushed(SERIES));
+    assert_eq!(queue.take()[0].len(), SERIES);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+
+    for node in &nodes[1..] {
+        let (input, queue) = start_limit(node, SERIES);
+        wait_until(|| input.capacity(()) == Capacity::Available).await;
+
+        input.consume(pushed(10));
+        assert_eq!(forwarded(&[&queue]).len(), 10, "{}", node.node_name());
+    }
 }
 
 #[tokio::test]
