@@ -336,6 +336,10 @@ async fn command_outputs(dir: &Path, planted: &Planted, api: &str) -> Vec<(Strin
         planted.config.replace("/reject", "/deny").replace("/busy", "/deny").replace("{auth", "{code");
     std::fs::write(dir.join("changed.alloy"), changed).unwrap();
 
+    let variables = planted.variables.iter().map(|(name, value)| format!(" --env={name}={value}"));
+    let variables = String::from_iter(variables);
+    let plan = format!("plan --stability.level=experimental --examples=100 changed.alloy{variables}");
+
     let reports = [
         "status",
         "explain 127.0.0.1 requests_total",
@@ -350,7 +354,7 @@ async fn command_outputs(dir: &Path, planted: &Planted, api: &str) -> Vec<(Strin
         "cluster simulate --add=1",
         "queue dead-letters",
         "queue replay",
-        "plan --stability.level=experimental --examples=100 changed.alloy",
+        &plan,
         "plan bad.alloy",
     ];
     let mut lines: Vec<String> = Vec::new();
