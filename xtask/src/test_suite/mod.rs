@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 
 pub use self::selection::{Selection, Tier};
 use crate::summary::{Outcome, Summary, TestResult};
-use crate::{cross, fuzz, hosts, run, tools, windows, workspace};
+use crate::{cross, e2e, fuzz, hosts, run, tools, windows, workspace};
 
 const HELP: &str = "\
 cargo xtask test [ARGS]                  the first tier: no root, no servers and no real-time deadlines
@@ -56,6 +56,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
         let benchmarks = run::succeed(run::cargo().args(["build", "--workspace", "--benches"]));
         summary.results.push(step_result("build of the benchmarks", benchmarks));
         summary.results.push(step_result("build of the fuzz targets", fuzz::build().map(drop)));
+        summary.results.push(run_kubernetes());
         summary.results.push(step_result("cargo xtask cross-check", cross::check(&[])));
         summary.results.push(step_result("cargo xtask windows", windows::run(&[])));
         summary.results.push(step_result("cargo xtask hosts", hosts::run(&[])));
@@ -87,6 +88,15 @@ pub fn run_selected(selection: &Selection) -> Result<Summary> {
     let environment = needs::provide(&needs)?;
 
     Ok(Summary { results: nextest::run(selection, &listing, environment)? })
+}
+
+fn run_kubernetes() -> TestResult {
+    const NAME: &str = "cargo xtask e2e";
+
+    match e2e::run(&["--check".to_owned()]) {
+        Ok(()) => step_result(NAME, e2e::run(&[])),
+        Err(_) => TestResult::new(Outcome::Skipped, NAME, "`cargo xtask e2e --check` names what is missing"),
+    }
 }
 
 fn step_result(name: &str, result: Result<()>) -> TestResult {
