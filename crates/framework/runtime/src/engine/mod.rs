@@ -24,6 +24,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::join;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use self::imports::ImportMonitor;
@@ -201,7 +202,8 @@ impl Engine {
     fn is_converged(&mut self) -> bool {
         // A component exports before it finishes an update, so the updates are checked before the exports.
         let mut controls = self.graph.nodes().iter().filter_map(|node| node.live.control());
-        let are_applied = controls.all(|control| control.applied().now_or_never().is_some());
+        // Tokio's budget would make every check after the 128th look pending.
+        let are_applied = controls.all(|control| unconstrained(control.applied()).now_or_never().is_some());
         self.take_changes();
         are_applied && self.propagation.is_idle() && self.needs_replan.is_empty()
     }

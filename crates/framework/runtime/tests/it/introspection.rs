@@ -43,6 +43,19 @@ async fn component_list_matches_alloy_format() {
     assert_eq!(list.len(), 3);
 }
 
+/// Tokio lets a task complete only 128 operations before it has to yield.
+#[tokio::test]
+async fn many_idle_components_are_converged() {
+    let config = String::from_iter((0..200).map(|number| format!("fake.node \"n{number}\" {{ }}\n")));
+    let harness = Harness::running(&config).await;
+    for number in 0..200 {
+        harness.director.wait_for(&format!("run fake.node.n{number}")).await;
+    }
+
+    let converging = async { while !harness.controller.is_converged().await {} };
+    tokio::time::timeout(std::time::Duration::from_secs(20), converging).await.unwrap();
+}
+
 #[tokio::test]
 async fn data_flow_edges_follow_reference_types() {
     let harness = start_harness().await;
