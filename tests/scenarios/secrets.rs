@@ -437,6 +437,7 @@ async fn no_output_contains_a_secret_of_any_origin_and_use() {
     ] {
         let has_text =
             outputs.iter().any(|(output, text)| output.starts_with(name) && text.contains(&expected));
-        assert!(has_text, "{name} lacks {expected}");
+        let named = outputs.iter().find(|(output, _)| output.starts_with(name));
+        assert!(has_text, "{name} lacks {expected}: {:.3000}", named.map_or("", |(_, text)| text));
     }
 }
