@@ -10,16 +10,16 @@
 #![cfg_attr(not(test), no_std)]
 #![allow(unsafe_code)]
 
-use core::ffi::c_int;
+use core::ffi::{c_int, c_void};
 
 /// Compares two byte ranges lexicographically.
 ///
 /// # Safety
 /// Both pointers must be valid for reads of `len` bytes.
 #[cfg_attr(not(test), unsafe(no_mangle))]
-pub unsafe extern "C" fn memcmp(left: *const u8, right: *const u8, len: usize) -> c_int {
+pub unsafe extern "C" fn memcmp(left: *const c_void, right: *const c_void, len: usize) -> c_int {
     // SAFETY: the caller's guarantee.
-    let (left, right) = unsafe { first_difference(left, right, len) };
+    let (left, right) = unsafe { first_difference(left.cast(), right.cast(), len) };
     let (left, right) = (u64::from_be(left), u64::from_be(right));
     c_int::from(left > right) - c_int::from(left < right)
 }
@@ -29,9 +29,9 @@ pub unsafe extern "C" fn memcmp(left: *const u8, right: *const u8, len: usize) -
 /// # Safety
 /// Both pointers must be valid for reads of `len` bytes.
 #[cfg_attr(not(test), unsafe(no_mangle))]
-pub unsafe extern "C" fn bcmp(left: *const u8, right: *const u8, len: usize) -> c_int {
+pub unsafe extern "C" fn bcmp(left: *const c_void, right: *const c_void, len: usize) -> c_int {
     // SAFETY: the caller's guarantee.
-    let (left, right) = unsafe { first_difference(left, right, len) };
+    let (left, right) = unsafe { first_difference(left.cast(), right.cast(), len) };
     c_int::from(left != right)
 }
 
@@ -93,7 +93,7 @@ unsafe fn short_word(bytes: *const u8, len: usize) -> u64 {
 #[cfg(test)]
 mod tests {
     fn check(left: &[u8], right: &[u8]) {
-        let (a, b, len) = (left.as_ptr(), right.as_ptr(), left.len());
+        let (a, b, len) = (left.as_ptr().cast(), right.as_ptr().cast(), left.len());
         assert_eq!(len, right.len());
         // SAFETY: both slices have `len` bytes.
         let (order, difference) = unsafe { (super::memcmp(a, b, len), super::bcmp(a, b, len)) };
