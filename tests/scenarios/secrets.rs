@@ -333,7 +333,7 @@ async fn command_outputs(dir: &Path, planted: &Planted, api: &str) -> Vec<(Strin
     std::fs::write(dir.join("queries.txt"), "up\n").unwrap();
     // A plan shows the URLs of the destinations and targets that change.
     let changed =
-        planted.config.replace("/reject", "/deny").replace("/busy", "/deny").replace("{auth", "{code");
+        planted.config.replace("/reject", "/moved").replace("/busy", "/moved").replace("{auth", "{code");
     std::fs::write(dir.join("changed.alloy"), changed).unwrap();
 
     let variables = planted.variables.iter().map(|(name, value)| format!(" --env={name}={value}"));
@@ -433,7 +433,7 @@ async fn no_output_contains_a_secret_of_any_origin_and_use() {
         ("/debug/response", "no handler for /reject/xxxxx".to_owned()),
         ("alloy-support-bundle/collector-component-details", format!("http://{address}/in/xxxxx/page")),
         ("cluster delivery", format!("http://{address}/busy/xxxxx")),
-        ("plan", format!("http://{address}/deny/xxxxx")),
+        ("plan", format!("http://{address}/moved/xxxxx")),
     ] {
         let has_text =
             outputs.iter().any(|(output, text)| output.starts_with(name) && text.contains(&expected));
