@@ -5,6 +5,7 @@ The Operator, the API server and the kubelets are real. Mock pods are behind the
 
 import base64
 import gzip
+import json
 import time
 from argparse import Namespace
 from pathlib import Path
@@ -12,7 +13,7 @@ from pathlib import Path
 import yaml
 
 import mocks
-from cluster import MINUTE, STATE, WORK, create, get, resource, sh, spawn, wait_for
+from cluster import MINUTE, STATE, WORK, create, fetch, get, resource, sh, spawn, wait_for
 from release import Release
 from store import STORE, Prometheus
 
@@ -51,8 +52,8 @@ def migration(options: Namespace, release: Release) -> str:
     reference = REFERENCE.start(options.prometheus, config)
     try:
         time.sleep(4 * MINUTE)
-        jobs = {target["metric"]["job"] for target in REFERENCE.query("up == 1")}
-        assert len(jobs) == len(list(manifests.glob("*-serviceMonitor*"))), f"only these jobs are up: {jobs}"
+        monitors = working_monitors()
+        assert len(monitors) == len(list(manifests.glob("*-serviceMonitor*"))), f"only these monitors work: {monitors}"
         count = compare_series()
     finally:
         reference.terminate()
@@ -67,7 +68,7 @@ def migration(options: Namespace, release: Release) -> str:
     release.expect_no_alerts()
     rejected = release.value("sum(max_over_time(prometheus_remote_storage_samples_failed_total{}[1h]))")
     assert rejected == 0, f"the store rejected {rejected:.0f} samples"
-    return f"{count} series of {len(jobs)} monitors equal those of Prometheus; no alert and no rejected sample"
+    return f"{count} series of {len(monitors)} monitors equal those of Prometheus; no alert and no rejected sample"
 
 
 def create_stack(manifests: Path) -> None:
@@ -119,6 +120,12 @@ def generate_config(operator: Path) -> dict:
             discovery["kubeconfig_file"] = str(STATE / "admin.conf")
 
     return {"global": config["global"], "scrape_configs": jobs}
+
+
+def working_monitors() -> set[str]:
+    """Returns the monitors of which Prometheus scrapes a target. One monitor can have several values of `job`."""
+    targets = json.loads(fetch(f"http://{REFERENCE.address}/api/v1/targets?state=active"))["data"]["activeTargets"]
+    return {target["scrapePool"].rpartition("/")[0] for target in targets if target["health"] == "up"}
 
 
 def compare_series() -> int:
