@@ -117,12 +117,33 @@ struct Pipeline {
     is_blocked: Arc<Mutex<bool>>,
     /// If set, the receipt of each log's last line is held until a flush, as by `stage.multiline`.
     held: Option<Arc<Mutex<HashMap<String, Receipt>>>>,
+    /// How long an acknowledged line stays in the node's queue.
+    batch_wait: Duration,
+    has_crashed: Arc<Mutex<bool>>,
+}
+
+impl Pipeline {
+    fn send(&self, line: (String, i64)) {
+        let pipeline = self.clone();
+        let deliver = move || *pipeline.received.lock().entry(line).or_default() += 1;
+        if self.batch_wait.is_zero() {
+            return deliver();
+        }
+
+        let (batch_wait, has_crashed) = (self.batch_wait, self.has_crashed.clone());
+        tokio::spawn(async move {
+            sleep(batch_wait).await;
+            if !*has_crashed.lock() {
+                deliver();
+            }
+        });
+    }
 }
 
 impl Consume<Logs> for Pipeline {
     fn consume(&self, lines: Lines<'_>) {
         for entry in lines.entries {
-            *self.received.lock().entry((entry.line.to_owned(), entry.time / SECOND)).or_default() += 1;
+            self.send((entry.line.to_owned(), entry.time / SECOND));
 
             let Some(held) = &self.held else { continue };
             let previous = held.lock().insert(entry.line.to_owned(), lines.receipt.clone());
@@ -163,6 +184,7 @@ impl Node {
     }
 
     fn crash(self) {
+        *self.pipeline.has_crashed.lock() = true;
         self.task.abort();
         self.cluster.shutdown();
     }
@@ -183,6 +205,7 @@ struct Fixture {
     volumes: TempDir,
     received: Received,
     holds_last_lines: bool,
+    batch_wait: Duration,
 }
 
 impl Fixture {
@@ -195,6 +218,7 @@ impl Fixture {
             volumes: tempfile::tempdir().unwrap(),
             received: Received::default(),
             holds_last_lines: false,
+            batch_wait: Duration::ZERO,
         }
     }
 
@@ -207,7 +231,8 @@ impl Fixture {
         let cluster = cluster.unwrap();
 
         let held = self.holds_last_lines.then(Arc::default);
-        let pipeline = Pipeline { received: self.received.clone(), held, ..Pipeline::default() };
+        let (received, batch_wait) = (self.received.clone(), self.batch_wait);
+        let pipeline = Pipeline { received, held, batch_wait, ..Pipeline::default() };
         let receiver = LogsReceiver::new("to");
         receiver.fill(pipeline.clone());
 
@@ -303,6 +328,22 @@ async fn crash_keeps_the_unread_lines_of_a_lagging_node() {
 
         run_for(40).await;
         assert!(fixture.most_repeats() <= COPY_LAG);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn crash_keeps_the_lines_in_the_queue_of_a_node_that_never_returns() {
+    // The crashes cover one interval of the polls.
+    for delay_ms in (0..2000).step_by(250) {
+        let fixture = Fixture { batch_wait: Duration::from_secs(1), ..Fixture::new(DEFAULT) };
+        // The polls then fall between the reading and the sending of a line.
+        sleep(Duration::from_millis(700)).await;
+        let [_first, second, _third] = fixture.start_cluster().await;
+        sleep(Duration::from_millis(delay_ms)).await;
+        second.crash();
+
+        run_for(40).await;
+        assert!(fixture.most_repeats() <= COPY_LAG, "{delay_ms} ms");
     }
 }
 

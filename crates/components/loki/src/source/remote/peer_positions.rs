@@ -1,5 +1,8 @@
 //! Copies the positions of the other nodes, so that any node can resume any log after a crash or a restart
 //! of the whole cluster. The first node to start owns all logs, and has no peer to query then.
+//!
+//! A position covers lines that may be only in the peer's queue, which a crash can take away for good. A copy
+//! therefore applies once the peer has answered the next poll, and so has had the time to send them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -14,7 +17,8 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::position_store::{LogNames, PositionReport, PositionStore, Revision};
 
-/// How often each peer is queried, and thus the period whose lines are repeated.
+/// How often each peer is queried. It exceeds the default `batch_wait` of `loki.write`. A crash repeats the
+/// lines of up to two intervals.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// A large cluster polls less often, so that a node sends one request in this time on average.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(50);
@@ -58,6 +62,8 @@ pub(super) struct PeerPositions {
 struct PeerState {
     /// The revision of its last report.
     revision: Option<Revision>,
+    /// The positions of that report, unless it was the first of a run.
+    unconfirmed: ReportedPositions,
     is_being_polled: bool,
     /// Whether the start of a log has waited for its first report.
     was_awaited: bool,
@@ -151,13 +157,17 @@ impl PeerPositions {
         self.members = members;
     }
 
-    /// Returns the positions in a response. After a failure, the next poll requests them again.
+    /// Returns the positions that apply after a response. After a failure, the next poll requests them again.
     fn record(&mut self, PeerResponse { peer, result }: PeerResponse) -> ReportedPositions {
         let Some(state) = self.peers.get_mut(&peer) else { return Vec::new() };
 
         match result {
             Ok(PositionReport { revision, positions }) => {
-                state.revision = Some(revision);
+                if state.revision.replace(revision).is_some_and(|known| known.is_same_run(revision)) {
+                    return std::mem::replace(&mut state.unconfirmed, positions);
+                }
+                // A restart needs the stored positions at once.
+                state.unconfirmed.clear();
                 positions
             }
             Err(error) => {

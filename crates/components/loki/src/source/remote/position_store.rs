@@ -23,6 +23,12 @@ pub(super) struct Revision {
     changes: u64,
 }
 
+impl Revision {
+    pub const fn is_same_run(self, other: Self) -> bool {
+        self.run == other.run
+    }
+}
+
 /// The positions that another node lacks.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PositionReport {
@@ -116,7 +122,7 @@ impl PositionStore {
 
     /// Returns this node's changes after the `known` revision, or all positions if that is not of this run.
     pub fn report(&self, known: Option<Revision>, names: LogNames) -> PositionReport {
-        let known = known.filter(|known| known.run == self.revision.run);
+        let known = known.filter(|known| known.is_same_run(self.revision));
         let unknown =
             self.logs.iter().filter(|(_, log)| known.is_none_or(|known| log.changed_at > known.changes));
         let entries = unknown.filter_map(|(_, log)| self.positions.get(log.slot));
