@@ -128,6 +128,47 @@ async fn writer_with_a_url_from_a_file_is_compared() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn foreach_over_masked_items_is_unknown_and_not_removed() {
+    let mut installation = Installation::prepare().await;
+    let mut config =
+        "prometheus.remote_write \"w\" {\nendpoint { url = sys.env(\"REMOTE_WRITE_URL\") }\n}\n".to_owned();
+    let group = |labels| json!([{"targets": ["127.0.0.1:1"], "labels": labels}]);
+
+    // A node masks the whole of a file that has a secret, and single labels of a discovery.
+    for (name, items) in [
+        ("plain", group(json!({}))),
+        ("labels", group(json!({"__param_token": PASSWORD}))),
+        ("file", json!([{"__address__": "127.0.0.1:1", "__param_token": PASSWORD}])),
+    ] {
+        let file = installation.dir.path().join(format!("{name}.json"));
+        std::fs::write(&file, items.to_string()).unwrap();
+        let collection = if name == "file" {
+            config += &format!("local.file \"items\" {{ filename = {file:?} }}\n");
+            "encoding.from_json(local.file.items.content)".to_owned()
+        } else {
+            config += &format!("discovery.file \"{name}\" {{ files = [{file:?}] }}\n");
+            format!("discovery.file.{name}.targets")
+        };
+        config += &format!(
+            "foreach \"{name}\" {{\ncollection = {collection}\nvar = \"item\"\ntemplate {{\n\
+             prometheus.scrape \"s\" {{\ntargets = [item]\nforward_to = [prometheus.remote_write.w.receiver]\n}}\n}}\n}}\n"
+        );
+    }
+    let flag = "--stability.level=experimental";
+    installation.start(&config, 1, &[flag.to_owned()]).await;
+    wait_until("each loop has its item", TIMEOUT, || async {
+        let (_, state) = get(&format!("http://{}/api/v1/plan/state", installation.nodes[0].1)).await;
+        ["plain", "file", "labels"].iter().all(|name| state.contains(&format!("foreach.{name}/foreach_")))
+    })
+    .await;
+
+    let (_, text) = printed(installation.run_plan(&config, &[flag]).await);
+
+    assert!(text.contains("0 added, 0 removed") && text.contains("Unknown: 2."), "{text}");
+    assert!(!["/foreach_", "foreach.plain", PASSWORD].iter().any(|part| text.contains(part)), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn new_variable_is_unknown_unless_it_is_passed_and_its_backend_is_not_contacted() {
     let (installation, config) = start(CHART).await;
     let backend = Server::start(|_| build_response(204, "")).await;

@@ -40,12 +40,38 @@ impl<'a> Impact<'a> {
             doubtful_exports: HashMap::new(),
         };
 
-        for block in preview.evaluated_blocks() {
+        let blocks = preview.evaluated_blocks();
+        let ids: Vec<String> = blocks.iter().map(|block| block.id.clone()).collect();
+        let mut unknown_loops = HashSet::new();
+
+        for block in blocks {
+            let id = block.id.clone();
+            if parents(&id).any(|parent| unknown_loops.contains(parent)) && !impact.old.contains_key(&id) {
+                continue;
+            }
+
             let component = Component::new(&block, preview);
-            impact.blocks.insert(block.id.clone(), block);
+            let has_unknown_items = impact.has_unknown_items(&component, &ids);
+            impact.blocks.insert(id.clone(), block);
             impact.add(component, overridden);
+
+            if has_unknown_items {
+                impact
+                    .doubtful_arguments
+                    .entry(id.clone())
+                    .or_insert(format!("an item of {id} has a secret"));
+                impact.affected.insert(id.clone());
+                unknown_loops.insert(id);
+            }
         }
         impact
+    }
+
+    /// Whether `new` is a `foreach` whose items differ only because the command has a masked collection.
+    fn has_unknown_items(&self, new: &Component, ids: &[String]) -> bool {
+        let Some(old) = self.old.get(&new.id).filter(|_| new.name == "foreach") else { return false };
+        (new.settings.is_none() || new.settings == old.settings)
+            && items(&new.id, ids) != items(&new.id, self.old.keys())
     }
 
     /// Adds a new component after its inputs.
@@ -144,8 +170,7 @@ impl<'a> Impact<'a> {
     /// Whether a running component is absent from the new configuration. That is unknown in a `foreach`
     /// whose collection is unknown.
     pub fn is_removed(&self, id: &str) -> bool {
-        let mut parents = id.match_indices('/').map(|(end, _)| &id[..end]);
-        !self.new.contains_key(id) && parents.all(|parent| self.doubt(parent).is_none())
+        !self.new.contains_key(id) && parents(id).all(|parent| self.doubt(parent).is_none())
     }
 
     /// Lists the components that differ, and those among them whose effect is unknown.
@@ -208,6 +233,17 @@ impl<'a> Impact<'a> {
             _ => None,
         }
     }
+}
+
+/// Returns the IDs of the modules and loops that contain a component.
+fn parents(id: &str) -> impl Iterator<Item = &str> {
+    id.match_indices('/').map(|(end, _)| &id[..end])
+}
+
+/// Returns the names of the items of a `foreach` that the components `ids` are in.
+fn items<'a>(foreach: &str, ids: impl IntoIterator<Item = &'a String>) -> BTreeSet<&'a str> {
+    let item = |id: &'a String| id.strip_prefix(foreach)?.strip_prefix('/')?.split('/').next();
+    ids.into_iter().filter_map(item).collect()
 }
 
 /// Replaces the masked parts of the destinations with the running ones, if they come from the same variables
