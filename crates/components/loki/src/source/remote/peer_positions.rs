@@ -1,8 +1,8 @@
 //! Copies the positions of the other nodes, so that any node can resume any log after a crash or a restart
 //! of the whole cluster. The first node to start owns all logs, and has no peer to query then.
 //!
-//! A position covers lines that may be only in the peer's queue, which a crash can take away for good. A copy
-//! therefore applies once the peer has answered the next poll, and so has had the time to send them.
+//! A position may cover lines that are still in the peer's queue, and a crashed peer may never return. A copy
+//! is therefore used only after the peer has responded to the next poll, when it has had time to send them.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
