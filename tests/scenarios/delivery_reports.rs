@@ -116,7 +116,7 @@ async fn dropped_histograms_and_partial_rejections_are_logged() {
         get(&format!("http://{api}/api/v1/problems"))
             .await
             .1
-            .contains("lost because the backend rejected them")
+            .contains("lost because the backend rejected their timestamps")
     })
     .await;
 }

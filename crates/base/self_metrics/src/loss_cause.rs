@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 pub enum LossCause {
     /// The backend rejected them, and a replay would not help.
     Rejected,
+    /// The backend rejected them as out of order, repeated or too old.
+    OutOfOrder,
     /// They were in a request of which the backend stored an unknown part.
     Unconfirmed,
     /// The backend failed until the configured limit on retries.
@@ -47,8 +49,9 @@ pub enum LossCause {
 
 impl LossCause {
     /// All causes that this version records.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::Rejected,
+        Self::OutOfOrder,
         Self::Unconfirmed,
         Self::RetryLimit,
         Self::QueueFull,
@@ -96,6 +99,12 @@ impl LossCause {
             Self::Rejected => {
                 ["rejected", "the backend rejected them", "Fix the cause that the backend names."]
             }
+            Self::OutOfOrder => [
+                "out_of_order",
+                "the backend rejected their timestamps",
+                "A crash or an outage delays some data, so let the backend accept older data, as with \
+                 out_of_order_time_window. If this continues, remove duplicate writers and check the clocks.",
+            ],
             Self::Unconfirmed => [
                 "unconfirmed",
                 "the backend rejected an unknown part of their requests",

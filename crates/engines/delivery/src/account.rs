@@ -13,10 +13,11 @@ pub struct RowTotals([AtomicU64; RowTotals::FATES.len()]);
 
 impl RowTotals {
     /// The fates that it counts.
-    pub const FATES: [Fate; 10] = [
+    pub const FATES: [Fate; 11] = [
         Fate::Delivered,
         Fate::Filtered,
         Fate::Lost(LossCause::Rejected),
+        Fate::Lost(LossCause::OutOfOrder),
         Fate::Lost(LossCause::Unconfirmed),
         Fate::Lost(LossCause::RetryLimit),
         Fate::Lost(LossCause::QueueFull),

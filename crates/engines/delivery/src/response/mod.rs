@@ -13,6 +13,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::time::Duration;
 
 use error_kind::{ClassifiedError, ErrorKind};
+use self_metrics::LossCause;
 
 use crate::payload::Payload;
 pub(crate) use quotes::without_data;
@@ -210,6 +211,11 @@ impl Response {
     #[must_use]
     pub const fn is_about_time(&self) -> bool {
         self.is_about_time
+    }
+
+    /// Returns the cause under which the rejected rows count as lost.
+    pub(crate) const fn loss_cause(&self) -> LossCause {
+        if self.is_about_time { LossCause::OutOfOrder } else { LossCause::Rejected }
     }
 
     /// Returns the most rows per request, if an error about the size states them.

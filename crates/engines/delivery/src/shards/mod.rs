@@ -361,7 +361,8 @@ impl<R: Protocol> Shard<R> {
 
         let rows = request.built.kept_rows;
         let certain = rejected.at_least(rows);
-        let lost = [(LossCause::Rejected, certain), (LossCause::Unconfirmed, rejected.count(rows) - certain)];
+        let uncertain = rejected.count(rows) - certain;
+        let lost = [(response.loss_cause(), certain), (LossCause::Unconfirmed, uncertain)];
         self.context.count_rows(&request.built, &lost);
         let scope = match rejected {
             RejectedRows::Exactly(lost) if lost >= rows => LossScope::Request,

@@ -204,7 +204,7 @@ impl<R: Protocol> Shard<R> {
             Outcome::Unsendable => Some(LossCause::Unsupported),
             // A sender that waits gets the failure, and retries.
             Outcome::Failed => (!request.first().awaits_response()).then_some(LossCause::RetryLimit),
-            _ => (!is_recoverable).then_some(LossCause::Rejected),
+            _ => (!is_recoverable).then_some(response.loss_cause()),
         };
         if let Some(cause) = cause {
             self.context.count_rows(&request.built, &[(cause, request.built.rows)]);

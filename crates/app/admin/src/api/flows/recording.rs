@@ -196,8 +196,10 @@ fn current_error(controller: &Controller, key: &LossKey) -> Option<String> {
     let is_its =
         |(id, report): &(String, EndpointReport)| *id == key.component && report.url == key.destination;
     let (_, report) = controller.endpoints().into_iter().find(is_its)?;
-    let is_rejection =
-        matches!(key.cause, LossCause::Rejected | LossCause::Unconfirmed | LossCause::RetryLimit);
+    let is_rejection = matches!(
+        key.cause,
+        LossCause::Rejected | LossCause::OutOfOrder | LossCause::Unconfirmed | LossCause::RetryLimit
+    );
     let error = if is_rejection { report.last_rejection?.1 } else { report.failure?.1 };
     Some(error.message)
 }

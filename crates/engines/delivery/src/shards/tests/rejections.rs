@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
+use self_metrics::{Fate, LossCause};
 use tokio::time::sleep;
 
 use super::mock::{Harness, IDS_PER_STREAM, Items, respond};
@@ -98,6 +99,31 @@ async fn only_rows_that_a_correction_can_make_valid_are_set_aside() {
         sleep(SECOND).await;
 
         assert_eq!((harness.dropped().len(), harness.counters().isolated.get()), (5, set_aside), "{text}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn rejected_timestamps_are_a_separate_cause_of_loss() {
+    let two_rows = |text| {
+        let mut response = Response::parse(409, text);
+        response.outcome = Outcome::Partial(RejectedRows::Exactly(2));
+        response
+    };
+
+    for (response, expected) in [
+        (Response::parse(400, "out of order sample"), [5, 0]),
+        (Response::parse(500, "too old sample"), [5, 0]),
+        (two_rows("add 2 samples: out of order sample"), [2, 0]),
+        (two_rows("add 2 samples: label value too long"), [0, 2]),
+    ] {
+        let message = response.message.clone();
+        let harness = Harness::start(|_| {}, rejecting_rows(response));
+
+        harness.send(Items::new("", 0..5));
+        sleep(SECOND).await;
+
+        let lost = |cause| harness.status().totals.get(Fate::Lost(cause));
+        assert_eq!([LossCause::OutOfOrder, LossCause::Rejected].map(lost), expected, "{message}");
     }
 }
 
