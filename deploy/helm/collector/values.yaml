@@ -12,7 +12,7 @@ preset: ""
 collect: {}
   # cluster: production             # required; the `cluster` label of all data
   # scrapeInterval: 60s
-  # tenant: ""                      # of all data; with teams, of data without a team, and then `platform` by default
+  # tenant: ""                      # of all data; with teams, of data without a team, and then `_platform` by default
   # destinations:                   # each may have basicAuthSecret or tokenSecret, and caSecret
   #   metrics: {url: https://mimir.example/api/v1/push}
   #   logs: {url: https://loki.example/loki/api/v1/push}

@@ -62,9 +62,10 @@ def forty(release: Release) -> str:
 
 def by_label_from_files(release: Release) -> str:
     """Teams are a label of namespaces, and a DaemonSet reads their log files exactly once through its replacement."""
-    owners = {"shop-eu": "shop", "shop-us": "shop", "trial": DEFAULT_TENANT}
+    owners = {"shop-eu": "shop", "shop-us": "shop", "tools": "platform", "trial": DEFAULT_TENANT}
     create(*(resource("v1", "Namespace", None, name) for name in owners))
     sh("kubectl label namespace shop-eu shop-us example.com/team=shop")
+    sh("kubectl label namespace tools example.com/team=platform")
     create(*(each for index, name in enumerate(owners) for each in workloads.team(name, index)))
     install(release, f"--set controller.type=daemonset,collect.teams.label=example.com/team,collect.scrapeInterval={INTERVAL}s")
 
@@ -79,7 +80,7 @@ def by_label_from_files(release: Release) -> str:
     for namespace, tenant in owners.items():
         numbers = sorted(line_numbers(namespace, tenant))
         assert numbers == list(range(1, len(numbers) + 1)), f"the lines of {namespace}: {numbers}"
-    assert set(TENANTS) == {"shop", DEFAULT_TENANT}, f"the tenants are {set(TENANTS)}"
+    assert set(TENANTS) == {"shop", "platform", DEFAULT_TENANT}, f"the tenants are {set(TENANTS)}"
     assert STORE.query('collector_team_namespace_info{team_namespace="trial",team=""}'), "the namespace without a team is not reported"
     assert not denied_requests(), denied_requests()
     return f"{len(numbers)} lines of each pod arrived once"

@@ -15,7 +15,7 @@ from cluster import HOST
 
 PORT = 8081
 URL = f"http://{HOST}:{PORT}"
-DEFAULT_TENANT = "platform"
+DEFAULT_TENANT = "_platform"
 PASSWORD = "a test's password"
 AUTHORIZATION = "Basic " + base64.b64encode(f"collector:{PASSWORD}".encode()).decode()
 

@@ -1,4 +1,7 @@
-# OTLP accepts only the signals that have a destination.
+# OTLP accepts only the signals that have a destination. The default tenant is not a valid name of a team.
+# has: default_value = "_platform"
+# has: default    = "_platform"
+# lacks: "platform"
 # has: metrics = []
 # has: logs    = []
 # has: name: "grpc"

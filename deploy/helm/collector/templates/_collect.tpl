@@ -23,7 +23,7 @@ teams:
 {{- if not $collect.teams }}{{ $_ := unset $collect "teams" }}{{ end -}}
 {{- if not (dig "teams" "budgets" dict $collect) }}{{ $_ := unset ($collect.teams | default dict) "budgets" }}{{ end -}}
 {{- include "collector.addDefaults" (list $collect $defaults) -}}
-{{- if $collect.teams.enabled }}{{ $_ := set $collect "tenant" ($collect.tenant | default "platform") }}{{ end -}}
+{{- if $collect.teams.enabled }}{{ $_ := set $collect "tenant" ($collect.tenant | default "_platform") }}{{ end -}}
 {{- $_ := set .Values "preset" (.Values.preset | default "cluster") -}}
 
 {{- if $collect.features.otlp -}}
