@@ -107,6 +107,9 @@ impl<B: Bridge> Component for BridgeComponent<B> {
 
     fn build(arguments: B::Arguments, setup: &Setup) -> Result<(Self, B::Exports), BuildError> {
         let stage = Arc::new(ArcSwap::from_pointee(Stage::new(&arguments, setup)?));
+        // Data can arrive before `run` starts, and what the bridge reports about it must stay.
+        setup.health().healthy("converting");
+
         let receiver = setup.receiver();
         receiver.fill(BridgeInput(stage.clone()));
         let exports = B::exports(receiver.clone());
@@ -114,7 +117,6 @@ impl<B: Bridge> Component for BridgeComponent<B> {
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
-        context.health().healthy("converting");
         self.stage.load().activate();
         let mut ticks = tokio::time::interval(B::TICK);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);

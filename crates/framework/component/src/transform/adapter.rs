@@ -104,6 +104,9 @@ impl<T: Transform> Component for TransformComponent<T> {
 
     fn build(arguments: T::Arguments, setup: &Setup) -> Result<(Self, T::Exports), BuildError> {
         let stage = Stage::<T>::new(&arguments, setup)?;
+        // Data can arrive before `run` starts, and what the transform reports about it must stay.
+        setup.health().healthy(T::ACTIVITY);
+
         let receiver = setup.receiver();
         let exports = stage.transform.exports(receiver.clone());
         let stage = Arc::new(ArcSwap::from_pointee(stage));
@@ -112,7 +115,6 @@ impl<T: Transform> Component for TransformComponent<T> {
     }
 
     async fn run(self, mut context: Context<Self>) -> Result<(), RunError> {
-        context.health().healthy(T::ACTIVITY);
         self.stage.load().activate();
 
         let mut reported_problem = None;
