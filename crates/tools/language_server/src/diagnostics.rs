@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use lsp_types::{CodeAction, CodeActionKind, DiagnosticSeverity, Range, Uri, WorkspaceEdit};
+use gen_lsp_types::{CodeAction, CodeActionKind, DiagnosticSeverity, Range, Uri, WorkspaceEdit};
 use runtime::Isolation;
 use syntax::ast::File;
 use syntax::{Diagnostic, Severity, Sources};
@@ -82,23 +82,23 @@ fn has_pure_validation(component: &str) -> bool {
 }
 
 /// Converts a finding to the diagnostic of the protocol.
-pub(crate) fn to_protocol(finding: &Diagnostic, text: &Text) -> lsp_types::Diagnostic {
+pub(crate) fn to_protocol(finding: &Diagnostic, text: &Text) -> gen_lsp_types::Diagnostic {
     let severity = match finding.severity {
-        Severity::Error => DiagnosticSeverity::ERROR,
-        Severity::Warning => DiagnosticSeverity::WARNING,
-        Severity::Note => DiagnosticSeverity::HINT,
+        Severity::Error => DiagnosticSeverity::Error,
+        Severity::Warning => DiagnosticSeverity::Warning,
+        Severity::Note => DiagnosticSeverity::Hint,
     };
     let message = match &finding.help {
         Some(help) => format!("{}\nhelp: {help}", finding.message),
         None => finding.message.clone(),
     };
 
-    lsp_types::Diagnostic {
+    gen_lsp_types::Diagnostic {
         range: text.range(finding.span.range()),
         severity: Some(severity),
         source: Some("collector".to_owned()),
-        message,
-        ..lsp_types::Diagnostic::default()
+        message: message.into(),
+        ..gen_lsp_types::Diagnostic::default()
     }
 }
 
@@ -112,11 +112,12 @@ pub(crate) fn quick_fixes(findings: &[Diagnostic], text: &Text, uri: &Uri, range
             continue;
         }
 
+        let changes = HashMap::from([(uri.clone(), text.edits(fix))]);
         actions.push(CodeAction {
             title: finding.help.as_ref().unwrap_or(&finding.message).clone(),
-            kind: Some(CodeActionKind::QUICKFIX),
+            kind: Some(CodeActionKind::QuickFix),
             diagnostics: Some(vec![diagnostic]),
-            edit: Some(WorkspaceEdit::new(HashMap::from([(uri.clone(), text.edits(fix))]))),
+            edit: Some(WorkspaceEdit { changes: Some(changes), ..WorkspaceEdit::default() }),
             is_preferred: Some(true),
             ..CodeAction::default()
         });

@@ -1,7 +1,7 @@
 //! Renders the doc comments of the schemas as Markdown. Text from a document is never included, except for
 //! identifiers.
 
-use lsp_types::{MarkupContent, MarkupKind};
+use gen_lsp_types::{MarkupContent, MarkupKind};
 use syntax::{Effect, Field, FieldKind, Stability};
 
 use crate::catalog::BlockType;

@@ -1,7 +1,7 @@
 //! Formats a document as `collector fmt` does, but keeps its line endings and its byte order mark, which the
 //! editor controls.
 
-use lsp_types::TextEdit;
+use gen_lsp_types::TextEdit;
 
 use crate::text::Text;
 

@@ -1,6 +1,6 @@
 //! Resolves the name under the cursor, for hover and go to definition.
 
-use lsp_types::{Hover, HoverContents, Location, MarkupContent, Uri};
+use gen_lsp_types::{Contents, Hover, Location, MarkupContent, Uri};
 use syntax::ast::Stmt;
 use syntax::{Reference, Span};
 
@@ -20,7 +20,7 @@ struct Symbol<'a> {
 /// Returns the documentation of the name under the cursor.
 pub(crate) fn hover(cursor: &Cursor<'_>, text: &Text) -> Option<Hover> {
     let symbol = symbol(cursor)?;
-    let contents = HoverContents::Markup(symbol.documentation?);
+    let contents = Contents::MarkupContent(symbol.documentation?);
     Some(Hover { contents, range: Some(text.range(symbol.span.range())) })
 }
 

@@ -9,7 +9,7 @@ use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use lsp_types::Uri;
+use gen_lsp_types::Uri;
 use syntax::ast::{Block, Body, ExprKind, File};
 
 use crate::text::Text;
@@ -33,7 +33,7 @@ pub(crate) struct Neighbor {
 pub(crate) fn local_path(uri: &Uri) -> Option<PathBuf> {
     // On Windows, a host would turn into a network path.
     let url =
-        url::Url::parse(uri.as_str()).ok().filter(|url| url.scheme() == "file" && url.host().is_none())?;
+        url::Url::parse(uri.as_ref()).ok().filter(|url| url.scheme() == "file" && url.host().is_none())?;
     url.to_file_path().ok()
 }
 
@@ -56,7 +56,7 @@ fn read_file(path: PathBuf, remaining: &mut u64) -> Option<Neighbor> {
     let text = Text::new(syntax::decode_text(&bytes).ok()?.into_owned());
     let (file, _) = syntax::parse("", text.as_str());
 
-    let uri = url::Url::from_file_path(&path).ok()?.as_str().parse().ok()?;
+    let uri = url::Url::from_file_path(&path).ok()?.as_str().into();
     let ids = file.body.blocks().map(Block::id).collect();
     Some(Neighbor { path, uri, text, file, ids })
 }

@@ -3,19 +3,16 @@
 use std::io::{self, Write};
 use std::sync::mpsc::{Receiver, TryRecvError};
 
+use gen_lsp_types::{
+    CodeActionRequest, CodeActionResponse, CompletionRequest, CompletionResponse, Definition,
+    DefinitionRequest, DefinitionResponse, Diagnostic, DiagnosticSeverity, DidChangeTextDocumentNotification,
+    DidCloseTextDocumentNotification, DidOpenTextDocumentNotification, DidSaveTextDocumentNotification,
+    DocumentFormattingRequest, ExitNotification, HoverRequest, InitializeRequest, LspNotificationMethod,
+    LspRequestMethod, MessageType, Notification as NotificationType, PublishDiagnosticsNotification,
+    PublishDiagnosticsParams, Request as RequestType, ShowMessageNotification, ShowMessageParams,
+    ShutdownRequest, TextDocumentContentChangeEvent, Uri,
+};
 use lsp_server::{ErrorCode, Message, Notification, Request, Response};
-use lsp_types::notification::{
-    DidChangeTextDocument, DidCloseTextDocument, DidOpenTextDocument, DidSaveTextDocument,
-    Exit as ExitNotification, Notification as NotificationType, PublishDiagnostics, ShowMessage,
-};
-use lsp_types::request::{
-    CodeActionRequest, Completion, Formatting, GotoDefinition, HoverRequest, Initialize,
-    Request as RequestType, Shutdown,
-};
-use lsp_types::{
-    CodeActionOrCommand, CompletionResponse, Diagnostic, DiagnosticSeverity, GotoDefinitionResponse,
-    MessageType, PublishDiagnosticsParams, ShowMessageParams, Uri,
-};
 use serde_json::{Value, json};
 
 use crate::transport::Frame;
@@ -62,7 +59,7 @@ impl<'a> Server<'a> {
             match frame {
                 Frame::Message(Message::Request(request)) => self.respond(request)?,
                 Frame::Message(Message::Notification(notification)) => {
-                    if notification.method == ExitNotification::METHOD {
+                    if notification.method == ExitNotification::METHOD.as_str() {
                         break;
                     }
                     self.handle_notification(notification)?;
@@ -86,7 +83,7 @@ impl<'a> Server<'a> {
             }
 
             match self.workspace.next_diagnostics() {
-                Some(diagnostics) => self.notify::<PublishDiagnostics>(diagnostics)?,
+                Some(diagnostics) => self.notify::<PublishDiagnosticsNotification>(diagnostics)?,
                 None => return inbox.recv().ok().transpose(),
             }
         }
@@ -94,12 +91,12 @@ impl<'a> Server<'a> {
 
     fn respond(&mut self, request: Request) -> io::Result<()> {
         let Request { id, method, params } = request;
-        let result = match (self.phase, method.as_str()) {
-            (Phase::Uninitialized, Initialize::METHOD) => Ok(self.initialize(&params)),
+        let result = match (self.phase, LspRequestMethod::from(method.as_str())) {
+            (Phase::Uninitialized, InitializeRequest::METHOD) => Ok(self.initialize(&params)),
             (Phase::Uninitialized, _) => {
                 Err(Failure(ErrorCode::ServerNotInitialized, "send initialize first"))
             }
-            (Phase::Running, Shutdown::METHOD) => {
+            (Phase::Running, ShutdownRequest::METHOD) => {
                 self.phase = Phase::ShutDown;
                 self.workspace.clear();
                 Ok(Value::Null)
@@ -137,28 +134,29 @@ impl<'a> Server<'a> {
         })
     }
 
-    fn handle_request(&self, method: &str, params: Value) -> Result<Value, Failure> {
+    fn handle_request(&self, method: LspRequestMethod<'_>, params: Value) -> Result<Value, Failure> {
         let workspace = &self.workspace;
         match method {
-            Completion::METHOD => call::<Completion>(params, |params| {
-                let at = params.text_document_position;
+            CompletionRequest::METHOD => call::<CompletionRequest>(params, |params| {
+                let at = params.text_document_position_params;
                 let list = workspace.complete(&at.text_document.uri, at.position, self.supports_snippets);
-                list.map(CompletionResponse::List)
+                list.map(CompletionResponse::CompletionList)
             }),
             HoverRequest::METHOD => call::<HoverRequest>(params, |params| {
                 let at = params.text_document_position_params;
                 workspace.hover(&at.text_document.uri, at.position)
             }),
-            GotoDefinition::METHOD => call::<GotoDefinition>(params, |params| {
+            DefinitionRequest::METHOD => call::<DefinitionRequest>(params, |params| {
                 let at = params.text_document_position_params;
-                workspace.definition(&at.text_document.uri, at.position).map(GotoDefinitionResponse::Scalar)
+                let location = workspace.definition(&at.text_document.uri, at.position)?;
+                Some(DefinitionResponse::Definition(Definition::Location(location)))
             }),
-            Formatting::METHOD => {
-                call::<Formatting>(params, |params| workspace.format(&params.text_document.uri))
-            }
+            DocumentFormattingRequest::METHOD => call::<DocumentFormattingRequest>(params, |params| {
+                workspace.format(&params.text_document.uri)
+            }),
             CodeActionRequest::METHOD => call::<CodeActionRequest>(params, |params| {
                 let actions = workspace.quick_fixes(&params.text_document.uri, params.range)?;
-                Some(actions.into_iter().map(CodeActionOrCommand::CodeAction).collect())
+                Some(actions.into_iter().map(CodeActionResponse::CodeAction).collect())
             }),
             _ => Err(Failure(ErrorCode::MethodNotFound, "the method is not supported")),
         }
@@ -170,38 +168,42 @@ impl<'a> Server<'a> {
         }
 
         let Notification { method, params } = notification;
-        match method.as_str() {
-            DidOpenTextDocument::METHOD => {
-                let Some(params) = decode::<DidOpenTextDocument>(params) else {
+        match LspNotificationMethod::from(method.as_str()) {
+            DidOpenTextDocumentNotification::METHOD => {
+                let Some(params) = decode::<DidOpenTextDocumentNotification>(params) else {
                     return self.skip_unreadable();
                 };
                 let document = params.text_document;
                 self.set_text(document.uri, document.version, document.text)
             }
-            DidChangeTextDocument::METHOD => {
-                let Some(mut params) = decode::<DidChangeTextDocument>(params) else {
+            DidChangeTextDocumentNotification::METHOD => {
+                let Some(mut params) = decode::<DidChangeTextDocumentNotification>(params) else {
                     return self.skip_unreadable();
                 };
                 let document = params.text_document;
                 match params.content_changes.pop() {
-                    Some(change) if change.range.is_none() => {
-                        self.set_text(document.uri, document.version, change.text)
+                    Some(TextDocumentContentChangeEvent::TextDocumentContentChangeWholeDocument(change)) => {
+                        self.set_text(document.text_document_identifier.uri, document.version, change.text)
                     }
                     Some(_) => self.skip_unreadable(),
                     None => Ok(()),
                 }
             }
-            DidSaveTextDocument::METHOD => {
-                if let Some(params) = decode::<DidSaveTextDocument>(params) {
+            DidSaveTextDocumentNotification::METHOD => {
+                if let Some(params) = decode::<DidSaveTextDocumentNotification>(params) {
                     self.workspace.reread_directory(&params.text_document.uri);
                 }
                 Ok(())
             }
-            DidCloseTextDocument::METHOD => {
-                let Some(params) = decode::<DidCloseTextDocument>(params) else { return Ok(()) };
+            DidCloseTextDocumentNotification::METHOD => {
+                let Some(params) = decode::<DidCloseTextDocumentNotification>(params) else { return Ok(()) };
                 let uri = params.text_document.uri;
                 self.workspace.close(&uri);
-                self.notify::<PublishDiagnostics>(PublishDiagnosticsParams::new(uri, Vec::new(), None))
+                self.notify::<PublishDiagnosticsNotification>(PublishDiagnosticsParams::new(
+                    uri,
+                    None,
+                    Vec::new(),
+                ))
             }
             _ => Ok(()),
         }
@@ -211,11 +213,15 @@ impl<'a> Server<'a> {
         let Err(rejection) = self.workspace.set_text(&uri, version, text) else { return Ok(()) };
 
         let diagnostic = Diagnostic {
-            severity: Some(DiagnosticSeverity::INFORMATION),
-            message: rejection.message(),
+            severity: Some(DiagnosticSeverity::Information),
+            message: rejection.message().into(),
             ..Diagnostic::default()
         };
-        self.notify::<PublishDiagnostics>(PublishDiagnosticsParams::new(uri, vec![diagnostic], Some(version)))
+        self.notify::<PublishDiagnosticsNotification>(PublishDiagnosticsParams::new(
+            uri,
+            Some(version),
+            vec![diagnostic],
+        ))
     }
 
     /// Handles a message that could not be read. It may have been a change, and formatting an outdated text
@@ -225,14 +231,14 @@ impl<'a> Server<'a> {
 
         let message = "collector skipped a message that is invalid or too large; files are checked again after \
                        their next change";
-        self.notify::<ShowMessage>(ShowMessageParams {
-            typ: MessageType::WARNING,
+        self.notify::<ShowMessageNotification>(ShowMessageParams {
+            kind: MessageType::Warning,
             message: message.to_owned(),
         })
     }
 
     fn notify<N: NotificationType>(&mut self, params: N::Params) -> io::Result<()> {
-        Message::from(Notification::new(N::METHOD.to_owned(), params)).write(&mut self.output)
+        Message::from(Notification::new(N::METHOD.to_string(), params)).write(&mut self.output)
     }
 }
 

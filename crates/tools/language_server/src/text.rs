@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use lsp_types::{Position, TextEdit};
+use gen_lsp_types::{Position, TextEdit};
 use syntax::Fix;
 
 /// A text with the offsets of its lines.
@@ -53,8 +53,8 @@ impl Text {
         Position::new(line as u32, units as u32)
     }
 
-    pub fn range(&self, offsets: Range<usize>) -> lsp_types::Range {
-        lsp_types::Range::new(self.position(offsets.start), self.position(offsets.end))
+    pub fn range(&self, offsets: Range<usize>) -> gen_lsp_types::Range {
+        gen_lsp_types::Range::new(self.position(offsets.start), self.position(offsets.end))
     }
 
     /// Returns the edits of a fix for this text.

@@ -4,7 +4,7 @@ use std::cell::OnceCell;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-use lsp_types::{
+use gen_lsp_types::{
     CodeAction, CompletionList, Hover, Location, Position, PublishDiagnosticsParams, Range, TextEdit, Uri,
 };
 
@@ -87,7 +87,7 @@ impl Workspace {
             return Err(Rejection::TooLarge);
         }
 
-        let is_new = !self.documents.contains_key(uri.as_str());
+        let is_new = !self.documents.contains_key(uri.as_ref());
         if is_new && self.documents.len() >= MAX_DOCUMENTS {
             return Err(Rejection::TooMany);
         }
@@ -101,7 +101,7 @@ impl Workspace {
             findings: OnceCell::new(),
             is_published: false,
         };
-        self.documents.insert(uri.as_str().to_owned(), document);
+        self.documents.insert(uri.as_ref().to_owned(), document);
 
         if is_new {
             self.reread_directory(uri);
@@ -111,7 +111,7 @@ impl Workspace {
 
     /// Reads the files next to a document again, and invalidates the findings that can depend on them.
     pub fn reread_directory(&mut self, uri: &Uri) {
-        let Some(directory) = self.documents.get(uri.as_str()).and_then(Document::directory) else { return };
+        let Some(directory) = self.documents.get(uri.as_ref()).and_then(Document::directory) else { return };
         let directory = directory.to_owned();
 
         for document in self.documents.values_mut() {
@@ -126,7 +126,7 @@ impl Workspace {
     }
 
     pub fn close(&mut self, uri: &Uri) {
-        self.documents.remove(uri.as_str());
+        self.documents.remove(uri.as_ref());
 
         let documents = &self.documents;
         self.directories.retain(|directory, _| {
@@ -146,19 +146,19 @@ impl Workspace {
         document.is_published = true;
         let uri = document.uri.clone();
 
-        let document = self.documents.get(uri.as_str())?;
+        let document = self.documents.get(uri.as_ref())?;
         let findings = self.findings(document).iter();
         let diagnostics = findings.map(|finding| diagnostics::to_protocol(finding, &document.text)).collect();
-        Some(PublishDiagnosticsParams::new(uri, diagnostics, Some(document.version)))
+        Some(PublishDiagnosticsParams::new(uri, Some(document.version), diagnostics))
     }
 
     pub fn quick_fixes(&self, uri: &Uri, range: Range) -> Option<Vec<CodeAction>> {
-        let document = self.documents.get(uri.as_str())?;
+        let document = self.documents.get(uri.as_ref())?;
         Some(diagnostics::quick_fixes(self.findings(document), &document.text, uri, range))
     }
 
     pub fn complete(&self, uri: &Uri, position: Position, supports_snippets: bool) -> Option<CompletionList> {
-        let document = self.documents.get(uri.as_str())?;
+        let document = self.documents.get(uri.as_ref())?;
         let settings = completion::Settings { stability: self.options.stability, supports_snippets };
 
         let offset = document.text.offset(position);
@@ -174,7 +174,7 @@ impl Workspace {
     }
 
     pub fn format(&self, uri: &Uri) -> Option<Vec<TextEdit>> {
-        formatting::format(&self.documents.get(uri.as_str())?.text)
+        formatting::format(&self.documents.get(uri.as_ref())?.text)
     }
 
     fn with_cursor<T>(
@@ -183,7 +183,7 @@ impl Workspace {
         position: Position,
         feature: impl FnOnce(&Cursor<'_>, &Text) -> Option<T>,
     ) -> Option<T> {
-        let document = self.documents.get(uri.as_str())?;
+        let document = self.documents.get(uri.as_ref())?;
         let neighbors = self.neighbors(document);
 
         let offset = document.text.offset(position);

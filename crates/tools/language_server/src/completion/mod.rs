@@ -6,9 +6,9 @@ mod values;
 
 use std::ops::Range;
 
-use lsp_types::{
-    CompletionItem, CompletionItemKind, CompletionList, CompletionTextEdit, Documentation, InsertTextFormat,
-    MarkupContent, TextEdit,
+use gen_lsp_types::{
+    CompletionItem, CompletionItemKind, CompletionItemTextEdit, CompletionList, Documentation,
+    InsertTextFormat, MarkupContent, TextEdit,
 };
 use syntax::Stability;
 use syntax::ast::{File, Stmt};
@@ -90,7 +90,7 @@ pub(crate) fn complete(
     let uses_snippets = settings.supports_snippets && ["", "}"].contains(&rest_of_line);
     let range = text.range(word);
     let items = candidates.into_iter().map(|candidate| to_item(candidate, range, uses_snippets)).collect();
-    CompletionList { is_incomplete, items }
+    CompletionList { is_incomplete, items, ..CompletionList::default() }
 }
 
 /// Returns the dotted name around an offset, which may be empty.
@@ -117,13 +117,13 @@ fn candidates(cursor: &Cursor<'_>, file: &File, stability: Stability) -> Vec<Can
     }
 }
 
-fn to_item(candidate: Candidate, range: lsp_types::Range, uses_snippets: bool) -> CompletionItem {
+fn to_item(candidate: Candidate, range: gen_lsp_types::Range, uses_snippets: bool) -> CompletionItem {
     let Candidate { label, kind, text, snippet, detail, documentation, rank } = candidate;
     let mut text = text.unwrap_or_else(|| label.clone());
 
     let snippet = snippet.filter(|_| uses_snippets);
     text.push_str(snippet.as_deref().unwrap_or_default());
-    let format = if snippet.is_some() { InsertTextFormat::SNIPPET } else { InsertTextFormat::PLAIN_TEXT };
+    let format = if snippet.is_some() { InsertTextFormat::Snippet } else { InsertTextFormat::PlainText };
 
     CompletionItem {
         sort_text: Some(format!("{}{label}", rank as u8)),
@@ -133,7 +133,7 @@ fn to_item(candidate: Candidate, range: lsp_types::Range, uses_snippets: bool) -
         detail,
         documentation: documentation.map(Documentation::MarkupContent),
         insert_text_format: Some(format),
-        text_edit: Some(CompletionTextEdit::Edit(TextEdit::new(range, text))),
+        text_edit: Some(CompletionItemTextEdit::TextEdit(TextEdit::new(range, text))),
         ..CompletionItem::default()
     }
 }

@@ -1,6 +1,6 @@
 //! The candidates for the start of a statement: components, arguments and nested blocks.
 
-use lsp_types::CompletionItemKind;
+use gen_lsp_types::CompletionItemKind;
 use syntax::{Effect, Field, FieldKind, Schema, Stability, is_identifier};
 
 use super::{Candidate, Rank};
@@ -38,7 +38,7 @@ fn components(cursor: &Cursor<'_>, stability: Stability) -> Vec<Candidate> {
             snippet: Some(format!("{label}{}", body_snippet(block_type.arguments))),
             documentation: Some(documentation::of_block_type(block_type)),
             rank: if block_type.stability < stability { Rank::Unlikely } else { Rank::Normal },
-            ..Candidate::new(block_type.name, CompletionItemKind::CLASS)
+            ..Candidate::new(block_type.name, CompletionItemKind::Class)
         });
     }
 
@@ -50,7 +50,7 @@ fn components(cursor: &Cursor<'_>, stability: Stability) -> Vec<Candidate> {
 
 fn labeled_block(name: &str) -> Candidate {
     let snippet = Some(format!("{LABEL_SNIPPET}{EMPTY_BODY_SNIPPET}"));
-    Candidate { snippet, ..Candidate::new(name, CompletionItemKind::CLASS) }
+    Candidate { snippet, ..Candidate::new(name, CompletionItemKind::Class) }
 }
 
 fn fields(cursor: &Cursor<'_>, schema: &Schema) -> Vec<Candidate> {
@@ -62,7 +62,7 @@ fn fields(cursor: &Cursor<'_>, schema: &Schema) -> Vec<Candidate> {
     // The template is a module, so it is not part of the schema.
     if cursor.block_name().as_deref() == Some("foreach") && !is_set(cursor, "template") {
         let snippet = Some(EMPTY_BODY_SNIPPET.to_owned());
-        candidates.push(Candidate { snippet, ..Candidate::new("template", CompletionItemKind::STRUCT) });
+        candidates.push(Candidate { snippet, ..Candidate::new("template", CompletionItemKind::Struct) });
     }
     candidates
 }
@@ -71,9 +71,9 @@ fn field_candidate(field: &Field) -> Candidate {
     let (kind, snippet) = match field.nested.map(|nested| nested()) {
         Some(nested) => {
             let label = if nested.label().is_some() { LABEL_SNIPPET } else { "" };
-            (CompletionItemKind::STRUCT, format!("{label}{}", body_snippet(nested)))
+            (CompletionItemKind::Struct, format!("{label}{}", body_snippet(nested)))
         }
-        None => (CompletionItemKind::PROPERTY, value_snippet(field, 0)),
+        None => (CompletionItemKind::Property, value_snippet(field, 0)),
     };
 
     let rank = match field.effect {
@@ -102,7 +102,7 @@ fn arguments(cursor: &Cursor<'_>, declaration: Definition<'_>) -> Vec<Candidate>
         candidates.push(Candidate {
             snippet: Some(" = $0".to_owned()),
             rank: if is_optional(argument.block) { Rank::Normal } else { Rank::Likely },
-            ..Candidate::new(name, CompletionItemKind::PROPERTY)
+            ..Candidate::new(name, CompletionItemKind::Property)
         });
     }
     candidates

@@ -1,6 +1,6 @@
 //! The candidates for a value: the references, keywords and functions that have the expected type.
 
-use lsp_types::CompletionItemKind;
+use gen_lsp_types::CompletionItemKind;
 use syntax::ast::{Attribute, Expr, ExprKind};
 use syntax::{Field, quoted, stdlib};
 
@@ -28,7 +28,7 @@ pub(super) fn candidates(cursor: &Cursor<'_>, attribute: &Attribute) -> Vec<Cand
             let mut candidates = references(cursor, expected);
             if expected == "bool" {
                 candidates
-                    .extend(["true", "false"].map(|word| Candidate::new(word, CompletionItemKind::KEYWORD)));
+                    .extend(["true", "false"].map(|word| Candidate::new(word, CompletionItemKind::Keyword)));
             }
             if expected == "string" {
                 candidates.extend(choices(field, quoted));
@@ -101,7 +101,7 @@ fn references(cursor: &Cursor<'_>, expected: &str) -> Vec<Candidate> {
                 documentation: Some(documentation::of_export(&export)),
                 rank: if export.type_name == ANY { Rank::Normal } else { Rank::Likely },
                 detail: Some(export.type_name),
-                ..Candidate::new(label, CompletionItemKind::REFERENCE)
+                ..Candidate::new(label, CompletionItemKind::Reference)
             });
         }
     }
@@ -115,7 +115,7 @@ fn choices(field: Option<&Field>, to_text: fn(&str) -> String) -> Vec<Candidate>
         text: Some(to_text(choice.name)),
         documentation: Some(documentation::markdown(&[choice.doc])),
         rank: Rank::Likely,
-        ..Candidate::new(choice.name, CompletionItemKind::ENUM_MEMBER)
+        ..Candidate::new(choice.name, CompletionItemKind::EnumMember)
     });
     candidates.collect()
 }
@@ -134,6 +134,6 @@ fn functions(expected: &str) -> impl Iterator<Item = Candidate> {
     stdlib::function_names().filter(can_fit).map(|name| Candidate {
         snippet: Some("($0)".to_owned()),
         rank: Rank::Unlikely,
-        ..Candidate::new(name, CompletionItemKind::FUNCTION)
+        ..Candidate::new(name, CompletionItemKind::Function)
     })
 }
