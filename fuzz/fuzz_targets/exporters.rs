@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use collector_fuzz::{Parser, join, temporary_file, texts, words};
-use exporter_components::{apache, blackbox, memcached, redis, snmp, squid, statsd};
+use exporter_components::{apache, memcached, redis, snmp, squid, statsd};
 use host_exporters::{process, text, unix};
 
 libfuzzer_sys::fuzz_target!(
@@ -52,13 +52,6 @@ const PARSERS: &[Parser] = &[
         seeds: || texts(&["2026-01-02 03:04:05.678 +01:::1(5):u@d:[7]:1:22012:s:3/4:0:a.b:psqlERROR:  a"]),
     },
     Parser { name: "status-pages", run: status_pages, seeds: status_page_seeds },
-    Parser {
-        name: "cookie",
-        run: |data| blackbox::fuzz_cookie(&String::from_utf8_lossy(data)),
-        seeds: || {
-            texts(&["a=b; Domain=.example.com; Path=/b; Secure; Expires=Fri, 02-Jan-2026 03:04:05 GMT"])
-        },
-    },
 ];
 
 fn text_seeds() -> Vec<Vec<u8>> {

@@ -15,6 +15,7 @@ mod classify;
 mod client;
 mod compression;
 mod config;
+mod cookies;
 pub mod dns;
 mod environment;
 mod error;
@@ -64,6 +65,7 @@ pub use config::{
     ManagedIdentity, OAuth2Config, ProxyConfig, RoleSession, SigV4Config, TlsConfig, TlsVersion,
     WorkloadIdentity,
 };
+pub use cookies::CookieJar;
 pub use environment::Environment;
 pub use error::{ConfigError, Error, Step};
 pub use error_kind::{ClassifiedError, ErrorKind};

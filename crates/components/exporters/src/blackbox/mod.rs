@@ -22,8 +22,6 @@ use std::time::{Duration, Instant};
 
 pub use arguments::Arguments;
 
-#[doc(hidden)]
-pub use self::http::fuzz_cookie;
 use component::exporter::{Exporter, Families, Kind, Scrape, Selection};
 use component::{BuildError, ClassifiedError, Setup, Target};
 use config::{Config, Prober};

@@ -1,10 +1,7 @@
 //! The `http` prober.
 
 mod body;
-mod cookies;
 mod target;
-
-pub use cookies::fuzz as fuzz_cookie;
 
 use std::net::IpAddr;
 use std::time::Instant;
@@ -26,6 +23,8 @@ use super::{Probe, certificate, decode_text, gauge, resolver};
 
 /// The maximum number of redirects that are followed.
 const MAX_REDIRECTS: usize = 10;
+/// Far more than the redirects of a login set.
+const MAX_COOKIES: usize = 1000;
 /// Firewall rules and log filters recognize probes by this prefix.
 const USER_AGENT: &str = concat!("Blackbox Exporter/", env!("CARGO_PKG_VERSION"));
 
@@ -147,14 +146,17 @@ async fn follow_redirects(
     let mut options =
         RequestOptions { address: target_address, server_name, is_trusted: true, deadline: probe.deadline };
     let follows_redirects = module.no_follow_redirects.map_or(module.follow_redirects, |disabled| !disabled);
-    let (mut uri, mut jar) = (target.clone(), cookies::Jar::default());
+    let (mut uri, mut jar) = (target.clone(), net::CookieJar::new(MAX_COOKIES));
     let has_referer = headers.contains_key(header::REFERER);
     loop {
         let mut request = Request::new(Full::new(body.clone()));
         *request.method_mut() = method.clone();
         *request.uri_mut() = uri.clone();
         *request.headers_mut() = headers.clone();
-        jar.apply(request.headers_mut(), &uri);
+        let cookie_url = Url::parse(&uri.to_string()).ok();
+        if let Some(url) = &cookie_url {
+            jar.apply(request.headers_mut(), url);
+        }
         let timings = measurements.timings.get_or_insert_default();
         let (mut response, tls_info) =
             client.send(request, options, timings).await.map_err(|error| error.to_string())?;
@@ -176,7 +178,9 @@ async fn follow_redirects(
             return Ok(FinalResponse { response, tls_info, is_head, is_redirect: true });
         }
         let next = next.map_err(|error| error.to_string())?;
-        jar.store(response.headers(), &uri);
+        if let Some(url) = &cookie_url {
+            jar.store(response.headers(), url);
+        }
         // A relative redirect keeps the address, `Host` and server name. Any other is resolved again.
         if !has_relative_location(response.headers()) {
             headers.remove(header::HOST);
