@@ -15,6 +15,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::component::Component;
 use crate::health::HealthCell;
+use crate::instance::ErasedArguments;
 use crate::receiver::Receiver;
 use crate::report::{EndpointReports, SourceReport};
 use crate::serve::{ComponentHttp, HttpCell, SupervisedHttp};
@@ -260,11 +261,7 @@ pub(crate) type OnExport = Arc<dyn Fn(Value) + Send + Sync>;
 /// A running component's handle to the runtime.
 pub struct Context<C: Component> {
     setup: Setup,
-    updates: Updates,
-    /// Whether the last event was an update.
-    is_updating: bool,
-    debug: mpsc::Receiver<DebugReply>,
-    stop: watch::Receiver<Option<Stop>>,
+    inbox: Inbox,
     /// The last published exports, or `None` if none have been published.
     last_exports: Option<C::Exports>,
     on_export: OnExport,
@@ -279,7 +276,7 @@ impl<C: Component> Context<C> {
         last_exports: Option<C::Exports>,
         on_export: OnExport,
     ) -> Self {
-        Self { setup, updates, is_updating: false, debug, stop, last_exports, on_export }
+        Self { setup, inbox: Inbox { updates, is_updating: false, debug, stop }, last_exports, on_export }
     }
 
     /// Returns the setup that the component was built with.
@@ -305,24 +302,15 @@ impl<C: Component> Context<C> {
     /// Waits for the next event. Cancel-safe, so it can be used in `select!`. After [`Event::Stop`], every
     /// call returns `Stop`.
     pub async fn next(&mut self) -> Event<C::Arguments> {
-        let Setup { health, supervisor, .. } = &self.setup;
-        // An update during which the component failed stays unfinished, so that the reload fails too.
-        if std::mem::take(&mut self.is_updating) && !supervisor.has_failed() {
-            self.updates.finish(health.update_failure().is_none());
-        }
         loop {
-            tokio::select! {
-                biased;
-                stop = stopped(&mut self.stop) => return Event::Stop(stop),
-                () = supervisor.failed() => return Event::Stop(Stop::Restart),
-                Some(arguments) = self.updates.next() => {
+            match self.inbox.next(&self.setup).await {
+                Event::Update(arguments) => {
                     if let Some(arguments) = (*arguments).as_any_ref().downcast_ref::<C::Arguments>() {
-                        self.is_updating = true;
-                        health.clear_update_failure();
                         return Event::Update(arguments.clone());
                     }
                 }
-                Some(reply) = self.debug.recv() => return Event::Debug(reply),
+                Event::Debug(reply) => return Event::Debug(reply),
+                Event::Stop(stop) => return Event::Stop(stop),
             }
         }
     }
@@ -353,6 +341,37 @@ impl<C: Component> Context<C> {
             if let Event::Stop(stop) = self.next().await {
                 return stop;
             }
+        }
+    }
+}
+
+/// The sources of a component's events. It is not generic, so it is compiled once for all component types.
+struct Inbox {
+    updates: Updates,
+    /// Whether the last event was an update.
+    is_updating: bool,
+    debug: mpsc::Receiver<DebugReply>,
+    stop: watch::Receiver<Option<Stop>>,
+}
+
+impl Inbox {
+    async fn next(&mut self, setup: &Setup) -> Event<Arc<dyn ErasedArguments>> {
+        let Setup { health, supervisor, .. } = setup;
+        // An update during which the component failed stays unfinished, so that the reload fails too.
+        if std::mem::take(&mut self.is_updating) && !supervisor.has_failed() {
+            self.updates.finish(health.update_failure().is_none());
+        }
+
+        tokio::select! {
+            biased;
+            stop = stopped(&mut self.stop) => Event::Stop(stop),
+            () = supervisor.failed() => Event::Stop(Stop::Restart),
+            Some(arguments) = self.updates.next() => {
+                self.is_updating = true;
+                health.clear_update_failure();
+                Event::Update(arguments)
+            }
+            Some(reply) = self.debug.recv() => Event::Debug(reply),
         }
     }
 }
