@@ -13,6 +13,7 @@ mod restored;
 mod version_1_1;
 mod version_1_2;
 mod version_1_3;
+mod version_2_0;
 
 use std::collections::BTreeSet;
 
