@@ -170,7 +170,9 @@ mod transport;
 use sharding::{placement, quorum};
 
 pub use auth::{Key, KeyError, KeyId, KeyIds, MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES};
-pub use call::{Body, Json, Malformed, PeerCall, PeerError, Rejection, RejectionKind, RequestOf, ResponseOf};
+pub use call::{
+    Body, Json, Malformed, PeerCall, PeerError, Rejection, RejectionKind, RequestOf, ResponseOf, UPGRADE_STEP,
+};
 pub use claims::{
     ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeyKind, Lease, StartEvent, StopCause, StopEvent,
 };

@@ -100,7 +100,7 @@ const COMMAND_HINTS: &[(&[&str], &str)] = &[
     (&["gql", "otel"], "the supported Alloy commands are run, fmt and validate"),
 ];
 
-/// Subcommands and flags of the previous release, each after the commands that had it and with its replacement.
+/// Subcommands and flags of earlier releases, each after the commands that had it and with its replacement.
 const REMOVED: &[(&[&str], &str, &str)] = &[
     (&["loadtest"], "chaos", "this test has moved to the source repository; run `cargo xtask chaos` there"),
     (

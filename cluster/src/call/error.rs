@@ -2,16 +2,15 @@
 
 use std::fmt::Display;
 
+use super::kinds;
 use crate::transport::{
     frame::MAX_BODY_BYTES,
     rpc::{MAX_PENDING, REQUEST_TIMEOUT},
 };
 
-/// The message of [`RejectionKind::NotClustered`]. Release 1.3.0 reads it in place of a code.
-const NOT_CLUSTERED: &str = "clustering is disabled";
-
-/// The start of the message of [`RejectionKind::NoHandler`]. Release 1.3.0 reads it in place of a code.
-const NO_HANDLER: &str = "this node has no handler for requests";
+/// The remedy for a peer that needs a protocol that this release lacks.
+pub const UPGRADE_STEP: &str = "run the same release on all nodes; nodes older than 2.0.0 must be upgraded to 2.0.0 \
+    first, or the whole cluster stopped and started on the same storage";
 
 /// The reason that a call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -81,6 +80,8 @@ pub enum RejectionKind {
     NoHandler,
     /// The peer's component does not use clustering.
     NotClustered,
+    /// The peer cannot read this version of the request.
+    Unsupported,
     /// Only the message describes the error.
     Other,
 }
@@ -89,24 +90,28 @@ impl Rejection {
     /// The rejection of a component that does not use clustering.
     #[must_use]
     pub fn not_clustered() -> Self {
-        Self { kind: RejectionKind::NotClustered, message: NOT_CLUSTERED.to_owned() }
+        Self { kind: RejectionKind::NotClustered, message: "clustering is disabled".to_owned() }
+    }
+
+    /// The rejection of a request in a version that this release cannot read. The node logs [`UPGRADE_STEP`].
+    #[must_use]
+    pub fn unsupported() -> Self {
+        let message = "this node does not support this version of the request".to_owned();
+        Self { kind: RejectionKind::Unsupported, message }
     }
 
     pub(crate) fn no_handler(kind: &str) -> Self {
-        Self { kind: RejectionKind::NoHandler, message: format!("{NO_HANDLER} of kind \"{kind}\"") }
+        let message = format!("this node has no handler for requests of kind \"{kind}\"");
+        Self { kind: RejectionKind::NoHandler, message }
     }
 
-    /// Classifies the error of a response that has no code, as release 1.3.0 sends it.
-    pub(crate) fn without_code(message: String) -> Self {
-        let kind = if message.starts_with(NO_HANDLER) {
-            RejectionKind::NoHandler
-        } else if message == NOT_CLUSTERED {
-            RejectionKind::NotClustered
-        } else {
-            RejectionKind::Other
-        };
-
-        Self { kind, message }
+    /// Returns whether the sender of the rejected request needs a protocol that this release lacks.
+    pub(crate) fn needs_upgrade(&self, scoped_kind: &str) -> bool {
+        match self.kind {
+            RejectionKind::Unsupported => true,
+            RejectionKind::NoHandler => !kinds::is_implemented(scoped_kind),
+            RejectionKind::NotClustered | RejectionKind::Other => false,
+        }
     }
 }
 

@@ -59,21 +59,8 @@ pub(super) const KINDS: &[&str] = &[
     "views",
 ];
 
-/// Returns whether a request without a handler shows that its sender needs a protocol that this release
-/// lacks. `is_served` returns whether this node has a handler for a scoped kind.
-pub(crate) fn is_unsupported(scoped_kind: &str, is_served: impl Fn(&str) -> bool) -> bool {
-    let mut words = scoped_kind.split(' ');
-
-    match (words.next(), words.next()) {
-        // Release 1.3.0 sends this in every handover, and continues at once if it is rejected.
-        (Some("scrape.acknowledged"), _) => false,
-        // Release 1.3.0 falls back to these if this node rejects `queue.endpoints` for lack of the component.
-        (Some("queue.transfer" | "remote_write.backlog"), Some(component)) => {
-            is_served(&format!("queue.endpoints {component}"))
-        }
-        _ => {
-            let mut scopes = KINDS.iter().filter_map(|kind| scoped_kind.strip_prefix(kind));
-            !scopes.any(|scope| scope.is_empty() || scope.starts_with(' '))
-        }
-    }
+/// Returns whether this release implements a kind of request, which a scope may follow.
+pub(super) fn is_implemented(scoped_kind: &str) -> bool {
+    let mut scopes = KINDS.iter().filter_map(|kind| scoped_kind.strip_prefix(kind));
+    scopes.any(|scope| scope.is_empty() || scope.starts_with(' '))
 }

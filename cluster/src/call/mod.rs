@@ -8,8 +8,7 @@ mod kinds;
 mod tests;
 
 pub use body::{Body, Json};
-pub use error::{Malformed, PeerError, Rejection, RejectionKind};
-pub(crate) use kinds::is_unsupported;
+pub use error::{Malformed, PeerError, Rejection, RejectionKind, UPGRADE_STEP};
 
 /// A kind of request between nodes. Add a new kind to `kinds.rs` and to `docs/development/formats.md`.
 ///

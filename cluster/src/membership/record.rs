@@ -114,7 +114,7 @@ pub(crate) struct Record {
     pub(crate) counter: u64,
     pub(crate) version: String,
     pub(crate) config_hash: String,
-    /// The hash of the configuration and its modules. Empty for release 1.3.0.
+    /// The hash of the configuration and its modules.
     pub(crate) full_config_hash: String,
     /// The version of the placement table in use.
     pub(crate) placement: Placement,
@@ -122,9 +122,9 @@ pub(crate) struct Record {
     pub(crate) load: u64,
     /// The zone, or empty if none is configured.
     pub(crate) zone: String,
-    /// The digest of the discovered keys. `None` for versions that do not publish it.
+    /// The digest of the discovered keys. `None` if it has not arrived or is malformed.
     pub(crate) targets: Option<KeysDigest>,
-    /// How many of the discovered keys are not targets. 0 for versions that do not publish it.
+    /// How many of the discovered keys are not targets.
     pub(crate) internal_keys: u64,
     /// The number of further keys, which may differ between nodes and are therefore not in the digest.
     pub(crate) uncompared_keys: u64,
@@ -135,7 +135,7 @@ pub(crate) struct Record {
     pub(crate) side: Side,
     /// Whether its join addresses list no peer, so that it would start alone after losing its storage.
     pub(crate) is_seed: bool,
-    /// Its cluster keys. Release 1.3.0, which does not encrypt with a key, publishes none.
+    /// Its cluster keys, if it has any.
     pub(crate) key_ids: Option<KeyIds>,
 }
 
@@ -193,8 +193,6 @@ impl Record {
 
     /// Returns whether this record is newer than `other`, which has the same name.
     pub(crate) fn supersedes(&self, other: &Self) -> bool {
-        // Release 1.3.0 relays records without their key IDs, so the original replaces such a copy.
-        let rank = |record: &Self| (record.identity.generation, record.counter, record.key_ids.is_some());
-        rank(self) > rank(other)
+        (self.identity.generation, self.counter) > (other.identity.generation, other.counter)
     }
 }

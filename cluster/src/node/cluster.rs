@@ -453,17 +453,16 @@ impl Cluster {
         self.shared.config.advertise_addr.ip().is_loopback()
     }
 
-    /// Whether the traffic to all current peers is encrypted; see [`Self::is_encrypted_to`].
+    /// Whether the traffic to peers is encrypted, which needs a key or TLS.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {
-        self.peers().iter().all(|peer| self.is_encrypted_to(peer))
+        self.authenticates_peers()
     }
 
-    /// Whether the traffic to `peer` is encrypted. That needs TLS, or a key and a peer that encrypts with it.
+    /// Whether the traffic to `peer` is encrypted.
     #[must_use]
-    pub fn is_encrypted_to(&self, peer: &Peer) -> bool {
-        let Config { tls, key, .. } = &*self.shared.config;
-        tls.is_some() || (key.is_some() && peer.key_ids.is_some())
+    pub fn is_encrypted_to(&self, _peer: &Peer) -> bool {
+        self.is_encrypted()
     }
 
     /// The cluster's name; part of every key's phase.

@@ -24,7 +24,7 @@ pub struct Peer {
     pub version: String,
     /// The hash of its configuration, or empty if it has not published one.
     pub config_hash: String,
-    /// Likewise, including its modules. Release 1.3.0 publishes none.
+    /// Likewise, including its modules.
     pub full_config_hash: String,
     /// Whether it considers the cluster to have reached its minimum size.
     pub ready: bool,
@@ -36,8 +36,7 @@ pub struct Peer {
     pub load: u64,
     /// Its zone, or empty if none is configured.
     pub zone: String,
-    /// The number of keys that it has discovered in all domains, held or not. `None` if its version does not
-    /// publish this.
+    /// The number of keys that it has discovered in all domains, held or not. `None` if its record lacks it.
     pub keys: Option<u64>,
     /// How many of those keys are targets, as opposed to partitions and leader keys.
     pub target_keys: Option<u64>,
@@ -48,7 +47,7 @@ pub struct Peer {
     pub clock_ahead_ms: Option<i64>,
     /// Its queues that are behind.
     pub backlogs: Backlogs,
-    /// Its cluster keys. `None` if it has none, or if its version does not encrypt with them.
+    /// Its cluster keys, if it has any.
     pub key_ids: Option<KeyIds>,
 }
 

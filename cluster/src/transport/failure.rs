@@ -7,6 +7,7 @@ use super::{
     timeouts::{CONNECT_TIMEOUT, HANDSHAKE_TIMEOUT, IDLE_TIMEOUT},
     wire,
 };
+use crate::call::UPGRADE_STEP;
 
 /// The step of joining at which something failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -151,10 +152,7 @@ impl RejectReason {
     /// Returns the remedy from the perspective of the rejected node.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
-            Self::Version => {
-                "run the same release on all nodes; nodes older than 1.3.0 must be upgraded to 1.3.0 first, or the \
-                 whole cluster stopped and started on the same storage"
-            }
+            Self::Version => UPGRADE_STEP,
             Self::Name => "give all nodes the same --cluster.name",
             Self::Key => "give all nodes the same --cluster.key-file",
             Self::Conflict => "give this node a different --cluster.node-name, or stop the other process",

@@ -38,6 +38,8 @@ struct State {
     cut: BTreeSet<(SocketAddr, SocketAddr)>,
     refused: BTreeSet<(SocketAddr, SocketAddr)>,
     stalled: BTreeSet<SocketAddr>,
+    /// The links whose next chunk arrives twice.
+    repeating: BTreeSet<(SocketAddr, SocketAddr)>,
     delay: Duration,
     /// Whether each chunk waits for its own delay.
     is_congested: bool,
@@ -119,6 +121,11 @@ impl Network {
         self.change(|state| state.reset(|from, to| (from, to) == (one, other) || (from, to) == (other, one)));
     }
 
+    /// Delivers the next chunk from one node to another twice.
+    pub fn repeat_next_chunk(&self, from: SocketAddr, to: SocketAddr) {
+        self.state.lock().repeating.insert((from, to));
+    }
+
     /// Delays every chunk by `delay`. Waiting chunks share one delay, up to a window of 64 KiB.
     pub fn delay(&self, delay: Duration) {
         self.change(|state| (state.delay, state.is_congested) = (delay, false));
@@ -174,7 +181,10 @@ impl Network {
 
                 network.wait_for_link(from, to).await;
 
-                let Some(window) = window else { return };
+                let Some(mut window) = window else { return };
+                if network.state.lock().repeating.remove(&(from, to)) {
+                    window.insert(0, window[0].clone());
+                }
                 for chunk in window {
                     if delivered.send(chunk).await.is_err() {
                         return;

@@ -79,7 +79,7 @@ impl RejectionLog {
         tracing::warn!(%address, node = %peer.name, ?kind, %cause, remedy, "dropped a peer's message");
     }
 
-    /// Reports a peer's request of a kind that this release does not implement.
+    /// Reports a peer's request of a kind or version that this release does not implement.
     pub(crate) fn record_unsupported_request(&self, peer: &Identity, kind: &str) {
         let address = format_ip(Some(peer.addr));
         let kind = sanitize(kind);

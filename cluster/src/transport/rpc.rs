@@ -21,7 +21,7 @@ use super::{
     frame::MAX_BODY_BYTES,
     wire::{Response, sanitize},
 };
-use crate::call::{self, PeerError, Rejection};
+use crate::call::{PeerError, Rejection};
 
 /// The timeout for a response, on both the requesting and the handling side.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -123,12 +123,6 @@ impl Handlers {
         });
     }
 
-    /// Returns whether a request of `kind` needs a protocol that this release lacks.
-    pub(crate) fn is_unsupported(&self, kind: &str) -> bool {
-        let table = self.table.load();
-        !table.contains_key(kind) && call::is_unsupported(kind, |kind| table.contains_key(kind))
-    }
-
     /// Handles a request.
     pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, Rejection> {
         let handler = self.table.load().get(kind).cloned();
@@ -205,32 +199,31 @@ mod tests {
     }
 
     #[test]
-    fn error_code_takes_precedence_over_the_text() {
-        let no_handler = "this node has no handler for requests of kind \"discovery-status\"";
+    fn only_the_error_code_classifies_a_rejection() {
+        let message = "clustering is disabled";
 
-        for (code, message, expected) in [
-            (None, no_handler, RejectionKind::NoHandler),
-            (None, "clustering is disabled", RejectionKind::NotClustered),
-            (None, "the component was removed", RejectionKind::Other),
-            (Some(0), no_handler, RejectionKind::Other),
-            (Some(1), "reworded", RejectionKind::NoHandler),
-            (Some(2), "reworded", RejectionKind::NotClustered),
-            (Some(99), "clustering is disabled", RejectionKind::Other),
+        for (code, kind) in [
+            (None, RejectionKind::Other),
+            (Some(0), RejectionKind::Other),
+            (Some(1), RejectionKind::NoHandler),
+            (Some(2), RejectionKind::NotClustered),
+            (Some(3), RejectionKind::Unsupported),
+            (Some(99), RejectionKind::Other),
         ] {
             let result = Response { error_code: code, ..response(1, message) }.into_result();
-            assert_eq!(result, Err(Rejection { kind: expected, message: message.into() }), "{code:?}");
+            assert_eq!(result, Err(Rejection { kind, message: message.into() }), "{code:?}");
         }
     }
 
     #[test]
-    fn rejections_carry_a_code_and_the_text_that_the_previous_release_reads() {
-        for (rejection, code, text) in [
-            (Rejection::from("not now"), 0, "not now"),
-            (Rejection::no_handler("x"), 1, "this node has no handler for requests of kind \"x\""),
-            (Rejection::not_clustered(), 2, "clustering is disabled"),
+    fn rejections_carry_their_code() {
+        for (rejection, code) in [
+            (Rejection::from("not now"), 0),
+            (Rejection::no_handler("x"), 1),
+            (Rejection::not_clustered(), 2),
+            (Rejection::unsupported(), 3),
         ] {
-            let response = Response::new(1, Err(rejection));
-            assert_eq!((response.error_code, &*response.error), (Some(code), text));
+            assert_eq!(Response::new(1, Err(rejection)).error_code, Some(code));
         }
     }
 }

@@ -262,10 +262,7 @@ impl<'a> Stream<'a> {
         let id = request.id;
         let outbox = self.outbox.clone();
         let handlers = self.transport.handlers.clone();
-
-        if handlers.is_unsupported(&request.kind) {
-            self.transport.rejections.record_unsupported_request(&self.peer, &request.kind);
-        }
+        let (rejections, peer) = (self.transport.rejections.clone(), self.peer.clone());
 
         let Ok(permit) = self.requests.clone().try_acquire_owned() else {
             let error = format!("more than {MAX_REQUESTS_PER_PEER} concurrent requests");
@@ -275,8 +272,12 @@ impl<'a> Stream<'a> {
         };
 
         tokio::spawn(async move {
-            let response = Response::new(id, handlers.handle(&request.kind, request.body).await);
-            outbox.push(FrameKind::Response, response.encode_to_vec().into());
+            let result = handlers.handle(&request.kind, request.body).await;
+            if result.as_ref().is_err_and(|rejection| rejection.needs_upgrade(&request.kind)) {
+                rejections.record_unsupported_request(&peer, &request.kind);
+            }
+
+            outbox.push(FrameKind::Response, Response::new(id, result).encode_to_vec().into());
             drop(permit);
         });
     }

@@ -143,7 +143,7 @@ pub(crate) struct Hello {
     /// The dialled address. A peer that omits it needs simplex streams, and is rejected.
     #[prost(string, tag = "10")]
     pub(crate) dialled: String,
-    /// Whether the opener offers to encrypt the stream with the key. Release 1.3.0 does not.
+    /// Whether the opener encrypts the stream with the key. It must, unless the nodes use cluster TLS.
     #[prost(bool, tag = "11")]
     pub(crate) encryption: bool,
 }
@@ -151,7 +151,7 @@ pub(crate) struct Hello {
 /// Compression against the previous message; see [`super::compression`].
 pub(crate) const COMPRESSION: u32 = 1;
 
-/// The response to a hello with an acceptable version and cluster name.
+/// The response to a hello with an acceptable version and cluster name. Tag 5 is reserved.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Challenge {
     #[prost(bytes = "vec", tag = "1")]
@@ -161,12 +161,9 @@ pub(crate) struct Challenge {
     /// The negotiated subset of the opener's compression methods.
     #[prost(uint32, tag = "3")]
     pub(crate) compression: u32,
-    /// The version that the stream uses; 0 is the first.
+    /// The version that the stream uses.
     #[prost(uint32, tag = "4")]
     pub(crate) protocol: u32,
-    /// Always set. Without it, release 1.3.0 presents the raw bytes of its key file instead of their text.
-    #[prost(bool, tag = "5")]
-    pub(crate) textual_key: bool,
     /// The stream's [`Mode`]. A peer that omits it needs simplex streams, and is rejected. As a prost
     /// enumeration, the field would be omitted for the first variant.
     #[prost(int32, tag = "6")]
@@ -281,7 +278,7 @@ pub(crate) struct Response {
     pub(crate) error: String,
     #[prost(bytes = "bytes", tag = "3")]
     pub(crate) body: Bytes,
-    /// An [`ErrorCode`]. Release 1.3.0 sends none.
+    /// An [`ErrorCode`], or none on success.
     #[prost(enumeration = "ErrorCode", optional, tag = "4")]
     pub(crate) error_code: Option<i32>,
 }
@@ -292,6 +289,7 @@ pub(crate) enum ErrorCode {
     Other = 0,
     NoHandler = 1,
     NotClustered = 2,
+    Unsupported = 3,
 }
 
 impl Response {
@@ -305,6 +303,7 @@ impl Response {
             RejectionKind::Other => ErrorCode::Other,
             RejectionKind::NoHandler => ErrorCode::NoHandler,
             RejectionKind::NotClustered => ErrorCode::NotClustered,
+            RejectionKind::Unsupported => ErrorCode::Unsupported,
         };
         Self { id, error: message, body: Bytes::new(), error_code: Some(code.into()) }
     }
@@ -313,10 +312,10 @@ impl Response {
         let message = sanitize(&self.error);
         let kind = match self.error_code.map(ErrorCode::try_from) {
             None if self.error.is_empty() => return Ok(self.body),
-            None => return Err(Rejection::without_code(message)),
             Some(Ok(ErrorCode::NoHandler)) => RejectionKind::NoHandler,
             Some(Ok(ErrorCode::NotClustered)) => RejectionKind::NotClustered,
-            Some(Ok(ErrorCode::Other) | Err(_)) => RejectionKind::Other,
+            Some(Ok(ErrorCode::Unsupported)) => RejectionKind::Unsupported,
+            None | Some(Ok(ErrorCode::Other) | Err(_)) => RejectionKind::Other,
         };
         Err(Rejection { kind, message })
     }

@@ -3,15 +3,15 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use cluster::{PeerCall, RejectionKind, memory::Network};
+use cluster::{PeerCall, Rejection, RejectionKind, memory::Network};
 use parking_lot::Mutex;
 use tracing::{Level, subscriber::DefaultGuard};
 
-use crate::harness::{Node, clock, participants};
+use crate::harness::{MemoryNode, clock, key, memory_addr, participants};
 use crate::memory::cluster;
 use crate::raw_client::{Hello, Intent, RawClient, fake_node, hello};
 
-const UPGRADE_STEP: &str = "nodes older than 1.3.0 must be upgraded to 1.3.0 first, or the whole cluster \
+const UPGRADE_STEP: &str = "nodes older than 2.0.0 must be upgraded to 2.0.0 first, or the whole cluster \
                             stopped and started on the same storage";
 
 /// The warnings of this thread.
@@ -56,58 +56,73 @@ macro_rules! call {
     }};
 }
 
-/// Sends `call` repeatedly to a node that runs the writer `running`. Returns its warnings.
-async fn warnings_after(call: impl PeerCall<Request = (), Response = ()>) -> Vec<String> {
+/// Sends `call` repeatedly to a node that rejects it as `expected`. Returns its warnings.
+async fn warnings_after(
+    call: impl PeerCall<Request = (), Response = ()>,
+    expected: RejectionKind,
+) -> Vec<String> {
     let (warnings, _guard) = Warnings::capture();
     let nodes = cluster(&Network::new(), &clock(), 2).await;
-    nodes[1].cluster.calls().serve(&call!("queue.endpoints running"), |()| async { Ok(()) });
+    nodes[1]
+        .cluster
+        .calls()
+        .serve(&call!("otelcol.forward newer"), |()| async { Err(Rejection::unsupported()) });
 
     for _ in 0..5 {
         tokio::time::sleep(Duration::from_secs(10)).await;
         let error = nodes[0].cluster.calls().ask(&call, "b", &()).await.unwrap_err();
-        assert_eq!(error.rejection_kind(), Some(RejectionKind::NoHandler), "{error}");
+        assert_eq!(error.rejection_kind(), Some(expected), "{error}");
     }
     warnings.with_upgrade_step()
 }
 
 #[tokio::test(start_paused = true)]
 async fn deleted_and_unknown_requests_log_the_upgrade_step_once() {
+    use RejectionKind::{NoHandler, Unsupported};
+
     for (kind, warnings) in [
-        ("remote_write.backlog", warnings_after(call!("remote_write.backlog running")).await),
-        ("queue.transfer", warnings_after(call!("queue.transfer running 00ff")).await),
-        ("remote_write.relay", warnings_after(call!("remote_write.relay other 00ff")).await),
-        ("targets.all", warnings_after(call!("targets.all")).await),
+        ("scrape.acknowledged", warnings_after(call!("scrape.acknowledged a"), NoHandler).await),
+        ("remote_write.backlog", warnings_after(call!("remote_write.backlog a"), NoHandler).await),
+        ("queue.transfer", warnings_after(call!("queue.transfer a 00ff"), NoHandler).await),
+        ("targets.all", warnings_after(call!("targets.all"), NoHandler).await),
+        ("otelcol.forward", warnings_after(call!("otelcol.forward newer"), Unsupported).await),
     ] {
         assert!(matches!(&warnings[..], [line] if line.contains(kind)), "{kind}: {warnings:?}");
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn requests_of_the_previous_release_and_for_absent_components_log_no_warning() {
+async fn requests_for_absent_components_log_no_warning() {
+    use RejectionKind::NoHandler;
+
     let warnings = [
-        warnings_after(call!("scrape.acknowledged prometheus.scrape.a")).await,
-        warnings_after(call!("remote_write.backlog absent")).await,
-        warnings_after(call!("queue.transfer absent 00ff")).await,
-        warnings_after(call!("queue.stream running 00ff")).await,
-        warnings_after(call!("limit.ledger absent")).await,
-        warnings_after(call!("scrape.series")).await,
-        warnings_after(call!("node figures")).await,
+        warnings_after(call!("queue.stream absent 00ff"), NoHandler).await,
+        warnings_after(call!("limit.ledger absent"), NoHandler).await,
+        warnings_after(call!("scrape.series"), NoHandler).await,
+        warnings_after(call!("node figures"), NoHandler).await,
     ];
     assert!(warnings.iter().all(Vec::is_empty), "{warnings:?}");
 }
 
-#[tokio::test]
-async fn peer_that_offers_only_a_simplex_stream_is_rejected_with_the_upgrade_step() {
-    let (warnings, _guard) = Warnings::capture();
-    let node = Node::start_with("a", &[], |_| {}).await;
-    let hello = Hello { dialled: String::new(), ..hello("test", fake_node("old"), Intent::Link, false) };
+#[tokio::test(start_paused = true)]
+async fn peer_that_offers_a_simplex_or_unencrypted_stream_is_rejected_with_the_upgrade_step() {
+    const SECRET: &str = "the key of this cluster, long enough";
 
-    for _ in 0..5 {
-        let reject = RawClient::dial(node.addr).await.handshake(&hello, None).await.unwrap_err();
-        assert_eq!(reject.reason, 1, "{reject:?}");
+    let current = hello("test", fake_node("old"), Intent::Link, true);
+    for hello in [Hello { dialled: String::new(), ..current.clone() }, Hello { encryption: false, ..current }]
+    {
+        let (warnings, _guard) = Warnings::capture();
+        let node = MemoryNode::start_with(&Network::new(), &clock(), "a", memory_addr(1), &[], |config| {
+            config.key = key(SECRET)
+        });
+
+        for _ in 0..5 {
+            let reject = RawClient::dial(&node).await.handshake(&hello, Some(SECRET)).await.unwrap_err();
+            assert_eq!(reject.reason, 1, "{reject:?}");
+        }
+
+        let logged = warnings.with_upgrade_step();
+        assert!(matches!(&logged[..], [line] if line.contains("node=\"old\"")), "{logged:?}");
+        assert!(!participants(&node.cluster).contains(&"old".to_owned()));
     }
-
-    let logged = warnings.with_upgrade_step();
-    assert!(matches!(&logged[..], [line] if line.contains("node=\"old\"")), "{logged:?}");
-    assert!(!participants(&node.cluster).contains(&"old".to_owned()));
 }

@@ -21,10 +21,6 @@ pub(super) fn progress(nodes: &[NodeRow]) -> String {
             "\nCluster keys on all nodes: {}. This step of the rotation is complete.\n",
             describe(keys)
         ),
-        [[], keys] => format!(
-            "\nCluster keys on the upgraded nodes: {}. Nodes of release 1.3.0 do not report theirs.\n",
-            describe(keys)
-        ),
         _ => {
             let lines = groups.iter().map(|(keys, names)| format!("  {}: {}\n", list(names), describe(keys)));
             let heading =
@@ -36,7 +32,7 @@ pub(super) fn progress(nodes: &[NodeRow]) -> String {
 
 fn describe(keys: &[String]) -> String {
     match keys {
-        [] => "not reported by this release, whose key does not encrypt".to_owned(),
+        [] => "no key".to_owned(),
         [key] => key.clone(),
         [active, accepted @ ..] => format!("{active} is active, {} is also accepted", accepted.join(", ")),
     }
@@ -67,7 +63,6 @@ mod tests {
     #[test]
     fn matching_keys_take_one_line() {
         assert_eq!(progress_of(&["", ""]), "");
-        assert!(progress_of(&["", "01d0"]).starts_with("\nCluster keys on the upgraded nodes: 01d0."));
         assert_eq!(progress_of(&["01d0", "01d0"]), "\nCluster key on all nodes: 01d0.\n");
         assert_eq!(
             progress_of(&["4e37 01d0", "4e37 01d0"]),
@@ -79,7 +74,7 @@ mod tests {
     fn differing_keys_are_listed_with_their_nodes() {
         let expected = "
 The cluster keys differ. Wait until they match before the next step of a rotation.
-  n8: not reported by this release, whose key does not encrypt
+  n8: no key
   n2, n3, n4, n5, n6 and 1 more: 01d0
   n1: 01d0 is active, 4e37 is also accepted
 ";

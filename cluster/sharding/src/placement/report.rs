@@ -128,7 +128,6 @@ impl Report {
             domains,
             rest: self.rest,
             zones,
-            tells_zones: true,
             capacity: self.capacity,
         }
         .encode_to_vec()
@@ -205,9 +204,7 @@ mod wire {
         pub(super) rest: u64,
         #[prost(string, repeated, tag = "6")]
         pub(super) zones: Vec<String>,
-        /// Always set. Without it, release 1.3.0 moves no key to its zone.
-        #[prost(bool, tag = "7")]
-        pub(super) tells_zones: bool,
+        // Tag 7 is reserved.
         #[prost(uint64, optional, tag = "8")]
         pub(super) capacity: Option<u64>,
     }

@@ -280,16 +280,6 @@ fn only_newer_process_with_own_name_supersedes() {
 }
 
 #[test]
-fn record_with_key_ids_replaces_a_relayed_copy_without_them() {
-    let copy = record("a", 1, 5);
-    let key_ids = Some(crate::Key::new(b"0123456789abcdef").unwrap().ids());
-    let original = Record { key_ids, ..copy.clone() };
-
-    assert!(original.supersedes(&copy) && !copy.supersedes(&original));
-    assert!(record("a", 2, 1).supersedes(&original), "a node that was downgraded has no key IDs");
-}
-
-#[test]
 fn lost_nodes_expire_after_retention() {
     let mut fixture = Fixture::with(&["a", "b"]);
     fixture.table.record_disconnected(&identity("a", 1), Disconnect::ProcessGone, fixture.now);

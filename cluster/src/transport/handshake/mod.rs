@@ -2,9 +2,8 @@
 //!
 //! The protocol version and cluster name are checked first, then the key on both sides, then whether the node
 //! may use its name and is reachable at its advertised address. Each check has its own rejection reason, so
-//! that both sides can report which one failed. The proof covers the hello and the challenge, so a third
-//! party cannot remove the offer of encryption from them. Without encryption, a key adds a MAC to every later
-//! frame.
+//! that both sides can report which one failed. A key encrypts the stream. Over cluster TLS, it adds a MAC
+//! to every later frame instead.
 
 use std::{future::Future, net::SocketAddr};
 
@@ -60,8 +59,6 @@ struct ValidHello {
     hello: PeerHello,
     /// The compression methods that the opener supports.
     compression: u32,
-    /// Whether both sides encrypt with the key.
-    is_encrypted: bool,
     /// The negotiated protocol version.
     protocol: u32,
 }
@@ -70,7 +67,6 @@ struct ValidHello {
 struct Terms {
     compression: u32,
     mode: Mode,
-    is_encrypted: bool,
 }
 
 /// A stream that was not accepted.
@@ -109,7 +105,8 @@ async fn open_steps(
     writer.send(FrameKind::Hello, hello.clone()).await?;
 
     let challenge = expect_frame(&mut reader, FrameKind::Challenge).await?;
-    let Terms { compression, mode, is_encrypted } = check_challenge(&challenge, local, key.is_some())?;
+    let Terms { compression, mode } = check_challenge(&challenge, local, key.is_some())?;
+    let is_encrypted = encrypts(local, key.is_some());
 
     let transcript = auth::transcript(&hello, &challenge);
     let tag = key.as_ref().map(|key| key.opener_proof(&transcript).to_vec()).unwrap_or_default();
@@ -148,14 +145,19 @@ fn hello(local: &LocalNode, addr: SocketAddr, intent: Intent, keyed: bool) -> He
         members_hash: local.members().hash,
         compression: COMPRESSION,
         dialled: addr.to_string(),
-        encryption: keyed && !local.has_tls,
+        encryption: encrypts(local, keyed),
     }
+}
+
+/// Returns whether a node encrypts its streams with the key.
+fn encrypts(local: &LocalNode, keyed: bool) -> bool {
+    keyed && !local.has_tls
 }
 
 fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Terms, DialError> {
     let challenge = Challenge::decode(payload).map_err(|_| protocol_error("challenge"))?;
 
-    if !local.protocols.contains(challenge.protocol.max(1)) {
+    if !local.protocols.contains(challenge.protocol) {
         return Err(rejected(
             RejectReason::Version,
             format!(
@@ -176,9 +178,15 @@ fn check_challenge(payload: &[u8], local: &LocalNode, keyed: bool) -> Result<Ter
             "the peer needs one stream per direction, which this node no longer supports",
         ));
     }
+    if challenge.encryption != encrypts(local, keyed) {
+        return Err(rejected(
+            RejectReason::Version,
+            "the peer does not encrypt streams with the cluster key",
+        ));
+    }
 
     let mode = Mode::try_from(challenge.mode).map_err(|_| protocol_error("challenge"))?;
-    Ok(Terms { compression: challenge.compression, mode, is_encrypted: challenge.encryption })
+    Ok(Terms { compression: challenge.compression, mode })
 }
 
 /// Sends the pending messages of the TLS handshake, if there are any.
@@ -279,13 +287,12 @@ where
     let valid_hello = check_hello(&hello, local, key.is_some(), claimed)?;
 
     let compression = valid_hello.compression & COMPRESSION;
-    let ValidHello { protocol, is_encrypted, .. } = valid_hello;
+    let is_encrypted = encrypts(local, key.is_some());
     let challenge = Challenge {
         nonce: nonce(),
         keyed: key.is_some(),
         compression,
-        protocol,
-        textual_key: true,
+        protocol: valid_hello.protocol,
         mode: valid_hello.hello.mode.into(),
         encryption: is_encrypted,
     };
@@ -373,12 +380,14 @@ fn check_hello(
         return Err(RejectReason::Version
             .reject("the node needs one stream per direction, which this peer no longer supports"));
     }
+    if hello.encryption != encrypts(local, keyed) {
+        return Err(RejectReason::Version.reject("the node does not encrypt streams with the cluster key"));
+    }
 
     let compression = hello.compression;
-    let is_encrypted = keyed && hello.encryption;
     let (intent, mode) = negotiate_mode(local, &peer, intent, &hello.dialled);
     let hello = PeerHello { peer, intent, members_hash: hello.members_hash, mode };
-    Ok(ValidHello { hello, compression, is_encrypted, protocol })
+    Ok(ValidHello { hello, compression, protocol })
 }
 
 /// Determines a stream's intent and mode. Only one node of a pair may open the duplex stream, so there are

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::*;
-use crate::{clock::Clock, metrics::Metrics};
+use crate::{UPGRADE_STEP, clock::Clock, metrics::Metrics};
 
 fn local(name: &str, cluster: &str, key: Option<&str>) -> LocalNode {
     let key = ArcSwapOption::from_pointee(key.map(|key| Key::new(key.as_bytes()).unwrap()));
@@ -168,7 +168,7 @@ fn edit_frame<M: Message + Default>(chunk: Bytes, kind: FrameKind, edit: fn(&mut
 }
 
 #[tokio::test(start_paused = true)]
-async fn handshake_fails_if_encryption_is_removed_in_transit() {
+async fn keyed_stream_without_encryption_is_rejected_with_the_upgrade_step() {
     let edits: [fn(Bytes) -> Bytes; 2] = [
         |chunk| edit_frame(chunk, FrameKind::Hello, |hello: &mut Hello| hello.encryption = false),
         |chunk| {
@@ -180,8 +180,10 @@ async fn handshake_fails_if_encryption_is_removed_in_transit() {
         let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
         let (opened, accepted, _) = relayed_handshake(&a, &b, edit).await;
 
-        assert!(matches!(opened.err(), Some(DialError::Rejected { reason: RejectReason::Key, .. })));
-        assert_eq!(accepted.err().unwrap().reason, RejectReason::Key);
+        let error = opened.err().unwrap();
+        assert!(matches!(error, DialError::Rejected { reason: RejectReason::Version, .. }), "{error}");
+        assert_eq!(error.remedy(), UPGRADE_STEP);
+        assert!(accepted.is_err());
     }
 }
 
@@ -226,7 +228,7 @@ async fn key_on_only_one_side_is_rejected() {
 
 #[tokio::test(start_paused = true)]
 async fn accepter_without_key_fails_proof() {
-    let a = local("a", "blue", Some(KEY));
+    let a = LocalNode { has_tls: true, ..local("a", "blue", Some(KEY)) };
     let (dialed, accepted) = pipes();
     let impostor = async {
         let mut reader = FrameReader::new(accepted.incoming, MAX_UNAUTHENTICATED_FRAME);
@@ -240,7 +242,6 @@ async fn accepter_without_key_fails_proof() {
                     keyed: true,
                     compression: COMPRESSION,
                     protocol: 1,
-                    textual_key: true,
                     mode: Mode::Duplex.into(),
                     encryption: false,
                 }
@@ -260,22 +261,23 @@ async fn accepter_without_key_fails_proof() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn accepter_with_simplex_streams_and_raw_key_is_rejected_with_the_upgrade_step() {
+async fn accepter_with_simplex_streams_is_rejected_with_the_upgrade_step() {
     let ours = local("a", "blue", Some(KEY));
     let (dialed, accepted) = pipes();
     let mut writer = FrameWriter::new(accepted.outgoing);
-    let challenge = Challenge { nonce: nonce(), keyed: true, ..Challenge::default() };
+    let challenge =
+        Challenge { nonce: nonce(), keyed: true, protocol: 1, encryption: true, ..Challenge::default() };
     writer.send(FrameKind::Challenge, challenge.encode_to_vec()).await.unwrap();
 
     let error = open(dialed, &ours, Record::named("b").identity.addr, Intent::Join).await.err().unwrap();
     assert!(matches!(error, DialError::Rejected { reason: RejectReason::Version, .. }), "{error}");
-    assert!(error.remedy().contains("upgraded to 1.3.0 first"), "{}", error.remedy());
+    assert_eq!(error.remedy(), UPGRADE_STEP);
 }
 
 #[test]
 fn challenge_has_the_fields_that_the_previous_release_needs() {
-    let challenge = Challenge { textual_key: true, mode: Mode::Duplex.into(), ..Challenge::default() };
-    assert_eq!(challenge.encode_to_vec(), [5 << 3, 1, 6 << 3, 1]);
+    let challenge = Challenge { mode: Mode::Duplex.into(), encryption: true, ..Challenge::default() };
+    assert_eq!(challenge.encode_to_vec(), [6 << 3, 1, 7 << 3, 1]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -359,7 +361,6 @@ async fn negotiated_compression(offered: u32) -> u32 {
         writer.send(FrameKind::Hello, hello.encode_to_vec()).await.unwrap();
         let mut reader = FrameReader::new(dialed.incoming, MAX_UNAUTHENTICATED_FRAME);
         let challenge = Challenge::decode(reader.next().await.unwrap().unwrap().payload).unwrap();
-        assert!(challenge.textual_key);
         writer.send(FrameKind::Proof, Proof::default().encode_to_vec()).await.unwrap();
         (challenge.compression, reader)
     };

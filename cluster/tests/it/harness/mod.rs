@@ -3,7 +3,6 @@
 pub mod certificates;
 
 use std::{
-    cell::Cell,
     collections::BTreeMap,
     net::{Ipv4Addr, SocketAddr},
     sync::{
@@ -16,8 +15,8 @@ use std::{
 use bytes::Bytes;
 use certificates::Certificates;
 use cluster::{
-    Channel, ClaimEvent, Claims, Clock, Cluster, Config, Key, Lease, Peer, PeerCall, State, StopCause,
-    memory::Network, ownership::KeySpec, resolve::Dns, slots::SlotNumber,
+    Channel, ClaimEvent, Claims, Clock, Cluster, Config, JoinEvent, Key, Lease, Peer, PeerCall, State, Step,
+    StopCause, memory::Network, ownership::KeySpec, resolve::Dns, slots::SlotNumber,
 };
 use hyper_util::{
     rt::{TokioExecutor, TokioIo},
@@ -26,7 +25,7 @@ use hyper_util::{
 use parking_lot::Mutex;
 use prometheus::{Registry, TextEncoder};
 use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream},
     net::TcpListener,
     runtime::Handle,
     task::{AbortHandle, JoinSet},
@@ -287,6 +286,13 @@ impl MemoryNode {
         Self { cluster, addr, registry, network: network.clone() }
     }
 
+    /// Opens an HTTP connection without a socket, so that a client can use it under paused time.
+    pub fn open_connection(&self) -> DuplexStream {
+        let (client, server) = tokio::io::duplex(64 << 10);
+        tokio::spawn(serve_connection(server, memory_addr(200), Channel::Plain, self.cluster.clone()));
+        client
+    }
+
     /// Simulates a crash of the process.
     pub fn crash(&self) {
         self.network.crash(self.addr);
@@ -296,6 +302,12 @@ impl MemoryNode {
     pub fn metric(&self, line_start: &str) -> Option<f64> {
         metric(&self.registry, line_start)
     }
+}
+
+/// Returns the number of peers that a node has rejected for a reason.
+pub fn rejection_count(registry: &Registry, reason: &str) -> f64 {
+    let line = format!("collector_cluster_rejected_peers_total{{cluster_name=\"test\",reason=\"{reason}\"}}");
+    metric(registry, &line).unwrap()
 }
 
 /// Returns the value of the first exposed line that starts with `line_start`.
@@ -319,42 +331,20 @@ pub async fn wait_until(
     start.elapsed()
 }
 
-/// A thread stall of this length may exceed the nodes' timeouts. The shortest is the connect timeout (2 s),
-/// and after 3 s the nodes correctly fence themselves.
-const STALL_THRESHOLD: Duration = Duration::from_millis(1_900);
-
-thread_local! {
-    static STALL_COUNT: Cell<u32> = const { Cell::new(0) };
-}
-
-/// Starts detecting stalls of this thread, for tests whose nodes all run on it.
-pub fn watch_for_stalls() {
-    tokio::spawn(async {
-        let mut checked_at = std::time::Instant::now();
-        let mut cpu_before = thread_cpu_time();
+/// Returns the peer, the cause and the remedy of the first failure that a node reports at the step `wanted`.
+pub async fn wait_for_failure(node: &Cluster, wanted: Step) -> (String, String, String) {
+    let mut events = node.join_events();
+    tokio::time::timeout(Duration::from_secs(40), async {
         loop {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-            let elapsed = checked_at.elapsed();
-            let cpu_used = thread_cpu_time() - cpu_before;
-            (checked_at, cpu_before) = (std::time::Instant::now(), thread_cpu_time());
-            // A thread that was busy the whole time stalled because of the nodes, so that does not count.
-            if elapsed >= STALL_THRESHOLD && cpu_used < elapsed / 2 {
-                STALL_COUNT.set(STALL_COUNT.get() + 1);
+            if let JoinEvent::Failed { peer, step, cause, remedy } = events.recv().await.unwrap()
+                && step == wanted
+            {
+                return (peer, cause, remedy);
             }
         }
-    });
-}
-
-/// Returns the number of detected stalls caused by the machine not scheduling this thread.
-pub fn stall_count() -> u32 {
-    STALL_COUNT.get()
-}
-
-/// Returns the CPU time of this thread.
-fn thread_cpu_time() -> Duration {
-    let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let nanoseconds = text.split(' ').next().and_then(|number| number.parse().ok());
-    Duration::from_nanos(nanoseconds.unwrap_or_default())
+    })
+    .await
+    .unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
 }
 
 /// Names of the participants that a node sees.

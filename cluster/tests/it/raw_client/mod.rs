@@ -1,6 +1,8 @@
 //! An independent client for the peer protocol that can also violate it. It is written from the protocol's
-//! description (frames, handshake, MACs) without the crate's code, so it also detects changes of the wire
+//! description (frames, handshake, encryption) without the crate's code, so it also detects changes of the wire
 //! format.
+
+mod encryption;
 
 use std::{convert::Infallible, net::SocketAddr};
 
@@ -15,7 +17,14 @@ use hyper::{
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use sha2::{Digest, Sha256};
-use tokio::{net::TcpStream, sync::mpsc, task::AbortHandle};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    sync::mpsc,
+    task::AbortHandle,
+};
+
+use encryption::Encryption;
 
 pub const PATH: &str = "/api/v1/cluster/stream";
 pub const CONTENT_TYPE: &str = "application/vnd.collector.cluster";
@@ -32,6 +41,7 @@ pub mod kind {
     pub const NODES: u8 = 7;
     pub const REQUEST: u8 = 8;
     pub const PROBE: u8 = 12;
+    pub const TLS: u8 = 13;
 }
 
 /// The purpose of the stream.
@@ -76,6 +86,8 @@ pub struct Hello {
     /// The dialled address. A link stays open only if this is the address of the node.
     #[prost(string, tag = "10")]
     pub dialled: String,
+    #[prost(bool, tag = "11")]
+    pub encryption: bool,
 }
 
 /// The first bytes field of a challenge, proof or acceptance.
@@ -151,6 +163,23 @@ pub fn hello(cluster: &str, sender: NodeRecord, intent: Intent, keyed: bool) -> 
         keyed,
         intent: intent as u32,
         dialled: "127.0.0.1:9".to_owned(),
+        encryption: keyed,
+    }
+}
+
+/// The HTTP listener of a node.
+pub trait Listener: Copy {
+    fn addr(self) -> SocketAddr;
+    async fn connect(self) -> impl AsyncRead + AsyncWrite + Unpin + Send + 'static;
+}
+
+impl Listener for SocketAddr {
+    fn addr(self) -> SocketAddr {
+        self
+    }
+
+    async fn connect(self) -> impl AsyncRead + AsyncWrite + Unpin + Send + 'static {
+        TcpStream::connect(self).await.unwrap()
     }
 }
 
@@ -159,8 +188,7 @@ pub struct RawClient {
     pub sender: mpsc::Sender<Bytes>,
     body: Option<Incoming>,
     buffer: BytesMut,
-    mac_state: Option<(Hmac<Sha256>, u64)>,
-    has_mac: bool,
+    encryption: Option<Encryption>,
     connection: AbortHandle,
 }
 
@@ -172,8 +200,8 @@ impl Drop for RawClient {
 
 impl RawClient {
     /// Opens a stream without sending anything.
-    pub async fn dial(addr: SocketAddr) -> Self {
-        let socket = TcpStream::connect(addr).await.unwrap();
+    pub async fn dial(listener: impl Listener) -> Self {
+        let (addr, socket) = (listener.addr(), listener.connect().await);
         let (mut requests, connection) =
             http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
         let connection = tokio::spawn(connection).abort_handle();
@@ -190,8 +218,7 @@ impl RawClient {
             sender,
             body: Some(response.into_body()),
             buffer: BytesMut::new(),
-            mac_state: None,
-            has_mac: false,
+            encryption: None,
             connection,
         }
     }
@@ -205,12 +232,24 @@ impl RawClient {
         let derived = |label: &str| derive(secret.unwrap_or_default(), label, &transcript);
         let tag = secret.map(|_| derived("collector cluster opener").to_vec()).unwrap_or_default();
         self.send(kind::PROOF, &BytesMessage { bytes: tag }.encode_to_vec()).await;
-        let accept = self.expect(kind::ACCEPT).await?;
+
         if secret.is_some() {
-            let key = derived("collector cluster frames of the opener");
-            self.mac_state = Some((Hmac::new_from_slice(&key).unwrap(), 0));
-            self.has_mac = true;
+            let mut encryption = Encryption::new(
+                &derived("collector cluster identity of the opener"),
+                &derived("collector cluster identity of the accepter"),
+            );
+            while encryption.is_handshaking() {
+                encryption.decrypt(&self.expect(kind::TLS).await?);
+                let records = encryption.encrypt(&[]);
+                if !records.is_empty() {
+                    self.send(kind::TLS, &records).await;
+                }
+            }
+            self.buffer = encryption.decrypt(&self.buffer)[..].into();
+            self.encryption = Some(encryption);
         }
+
+        let accept = self.expect(kind::ACCEPT).await?;
         Ok(NodeRecords::decode(&*BytesMessage::decode(accept).unwrap().bytes).unwrap())
     }
 
@@ -238,17 +277,20 @@ impl RawClient {
 
     pub async fn send_frame(&mut self, kind: u8, more: bool, payload: &[u8]) -> bool {
         let header = [kind, u8::from(more)];
-        let mac = self.mac_state.as_mut().map(|(key, sequence)| {
-            let mut mac = key.clone();
-            mac.update(&sequence.to_be_bytes());
-            mac.update(&header);
-            mac.update(payload);
-            *sequence += 1;
-            mac.finalize().into_bytes().to_vec()
-        });
-        let mac = mac.unwrap_or_default();
-        let length = (header.len() + payload.len() + mac.len()) as u32;
-        self.sender.send([&length.to_be_bytes()[..], &header, payload, &mac].concat().into()).await.is_ok()
+        let length = (header.len() + payload.len()) as u32;
+        self.send_bytes(&[&length.to_be_bytes()[..], &header, payload].concat()).await
+    }
+
+    /// Sends bytes that need not form a frame. Returns whether the stream accepted them.
+    pub async fn send_bytes(&mut self, bytes: &[u8]) -> bool {
+        let chunk =
+            self.encryption.as_mut().map_or_else(|| bytes.to_vec(), |encryption| encryption.encrypt(bytes));
+        self.sender.send(chunk.into()).await.is_ok()
+    }
+
+    /// Ends the request body.
+    pub fn finish(&mut self) {
+        self.sender = mpsc::channel(1).0;
     }
 
     /// The next frame; `None` once the node has ended the stream.
@@ -258,13 +300,15 @@ impl RawClient {
                 let length = u32::from_be_bytes(*prefix) as usize;
                 if self.buffer.len() >= 4 + length {
                     self.buffer.advance(4);
-                    let mut frame = self.buffer.split_to(length).freeze();
-                    frame.truncate(length - if self.has_mac { 32 } else { 0 });
+                    let frame = self.buffer.split_to(length).freeze();
                     return Some((frame[0], frame.slice(2..)));
                 }
             }
-            let chunk = self.body.as_mut()?.frame().await?.ok()?;
-            self.buffer.extend_from_slice(&chunk.into_data().unwrap_or_default());
+            let chunk = self.body.as_mut()?.frame().await?.ok()?.into_data().unwrap_or_default();
+            match &mut self.encryption {
+                Some(encryption) => self.buffer.extend_from_slice(&encryption.decrypt(&chunk)),
+                None => self.buffer.extend_from_slice(&chunk),
+            }
         }
     }
 
@@ -284,23 +328,26 @@ impl RawClient {
     }
 }
 
-/// Returns the record of the process at an address.
-pub async fn identify(addr: SocketAddr, cluster: &str, secret: Option<&str>) -> NodeRecord {
-    let mut client = RawClient::dial(addr).await;
+/// Returns the record of the process behind a listener.
+pub async fn identify(listener: impl Listener, cluster: &str, secret: Option<&str>) -> NodeRecord {
+    let mut client = RawClient::dial(listener).await;
     let hello = hello(cluster, fake_node("curious"), Intent::Check, secret.is_some());
     client.handshake(&hello, secret).await.unwrap().sender.unwrap()
 }
 
-/// Opens a stream as `node`, which must be a member and younger than the node at `addr`. The stream
+/// Opens a stream as `node`, which must be a member and younger than the listening node. The stream
 /// replaces that of the real process, which would open a new one unless it is stopped.
 pub async fn connect_as(
     node: NodeRecord,
-    addr: SocketAddr,
+    listener: impl Listener,
     cluster: &str,
     secret: Option<&str>,
 ) -> RawClient {
-    let mut client = RawClient::dial(addr).await;
-    let hello = Hello { dialled: addr.to_string(), ..hello(cluster, node, Intent::Link, secret.is_some()) };
+    let mut client = RawClient::dial(listener).await;
+    let hello = Hello {
+        dialled: listener.addr().to_string(),
+        ..hello(cluster, node, Intent::Link, secret.is_some())
+    };
     client.handshake(&hello, secret).await.unwrap();
     client
 }

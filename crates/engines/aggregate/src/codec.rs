@@ -8,19 +8,12 @@ use model::source_state::SourceId;
 const VERSION: u8 = 1;
 
 /// The first byte of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Version {
-    /// Release 1.3.0 sends it until it has a response, and again after a failed request.
-    V1 = 1,
-    /// Adds annotations and members to frames.
-    V2 = 2,
-}
+pub(crate) const MESSAGE_VERSION: u8 = 2;
 
-impl Version {
-    pub(crate) fn decode(input: &mut Reader<'_>) -> Option<Self> {
-        let byte = input.byte()?;
-        [Self::V1, Self::V2].into_iter().find(|version| *version as u8 == byte)
-    }
+/// Returns whether a peer's message starts with a version that this release cannot read.
+#[must_use]
+pub fn has_other_version(message: &[u8]) -> bool {
+    message.first().is_some_and(|version| *version != MESSAGE_VERSION)
 }
 
 /// The encoded output.

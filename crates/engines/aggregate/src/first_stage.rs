@@ -349,7 +349,7 @@ pub(crate) fn decode_targets(bytes: &[u8]) -> Option<Vec<Target>> {
         targets.iter_mut().try_for_each(|target| target.decode_continuity(&mut input))?;
     }
 
-    // The state of dccd0074 ends here.
+    // The state of the second release 1.1.0 ends here.
     if !input.is_empty() {
         targets.iter_mut().try_for_each(|target| target.decode_absent(&mut input))?;
     }

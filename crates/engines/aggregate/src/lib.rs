@@ -52,6 +52,7 @@ mod tests;
 
 pub use aggregator::{Aggregator, Participation};
 pub use attendance::PeerProcess;
+pub use codec::has_other_version;
 pub use gauge_record::GaugeRecord;
 pub use rule::RuleConfig;
 pub use rules::Rules;

@@ -1,5 +1,5 @@
 //! Keeps the credentials in request metadata off connections that are not encrypted: those of a cluster
-//! without a key or TLS, and those to nodes of release 1.3.0 without TLS.
+//! without a key or TLS.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -12,7 +12,7 @@ use crate::tenant::TenantKeys;
 
 /// Decides which request metadata may be sent to other nodes.
 pub(super) struct Disclosure {
-    is_encrypted: AtomicBool,
+    is_encrypted: bool,
     tenant_keys: TenantKeys,
     /// Stays set, because buffered data keeps the credentials after an exporter has stopped forwarding them.
     has_credentials: AtomicBool,
@@ -20,16 +20,7 @@ pub(super) struct Disclosure {
 
 impl Disclosure {
     pub fn new(is_encrypted: bool) -> Self {
-        Self {
-            is_encrypted: is_encrypted.into(),
-            tenant_keys: TenantKeys::default(),
-            has_credentials: false.into(),
-        }
-    }
-
-    /// Sets whether the connections to all members are encrypted.
-    pub fn set_encrypted(&self, is_encrypted: bool) {
-        self.is_encrypted.store(is_encrypted, Relaxed);
+        Self { is_encrypted, tenant_keys: TenantKeys::default(), has_credentials: false.into() }
     }
 
     /// Reads which metadata the exporters behind `next` forward. `output` is the signal that they receive.
@@ -43,14 +34,13 @@ impl Disclosure {
     /// Returns whether all data must stay on this node, because its owner could not export it without
     /// credentials.
     pub fn forbids_forwarding(&self) -> bool {
-        self.has_credentials.load(Relaxed) && !self.is_encrypted.load(Relaxed)
+        self.has_credentials.load(Relaxed) && !self.is_encrypted
     }
 
     /// Removes all metadata but the tenant and the client's address, unless the connections are encrypted.
     pub fn restrict(&self, part: Part) -> Part {
         let has_metadata = |origin: &&Origin| !(origin.headers.is_empty() && origin.attributes.is_empty());
-        let Some(origin) =
-            part.origin.as_deref().filter(|origin| !self.is_encrypted.load(Relaxed) && has_metadata(origin))
+        let Some(origin) = part.origin.as_deref().filter(|origin| !self.is_encrypted && has_metadata(origin))
         else {
             return part;
         };

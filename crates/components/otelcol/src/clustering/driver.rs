@@ -16,11 +16,11 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::Routed;
 use super::forwarder::{Instance, Mode, Shared};
-use super::header::{Envelope, Header, MessageId, Terms};
+use super::header::{Header, MessageId, Terms};
 use super::hold::BEAT_INTERVAL;
 use super::inbound::{Incoming, listen};
 use super::links::{Failure, Link, Pressure, Progress};
-use super::message::{self, Forward, MovedState as _, Record};
+use super::message::{self, Forward, Record};
 use super::routes::Routes;
 
 /// The time between receiving data of another owner and moving it. By then, the nodes usually agree.
@@ -143,17 +143,11 @@ impl<T: Routed> Driver<T> {
             self.renegotiate();
         }
         self.update_ring();
-
-        // A member that has left is out of the ring by now, and a new one enters it only after a probe.
-        let is_encrypted = self.members.iter().all(|peer| self.shared.cluster.is_encrypted_to(peer));
-        self.shared.disclosure.set_encrypted(is_encrypted);
     }
 
     /// Ends the links to the nodes that are no longer members, except for those that may only be paused.
     fn end_links(&mut self) {
-        // Nodes of release 1.3.0 do not wait, and neither can a node that is stopping.
-        let is_shared_with_version_1 = self.links.values().any(|link| link.needs_version_1);
-        let may_wait = self.mode.stop_at.is_none() && !is_shared_with_version_1;
+        let may_wait = self.mode.stop_at.is_none();
 
         for (name, link) in &mut self.links {
             if self.mode.terms.is_none() {
@@ -171,15 +165,7 @@ impl<T: Routed> Driver<T> {
 
     /// Finds out which peers share the component after its terms have changed.
     fn renegotiate(&mut self) {
-        let is_explicit = self.is_explicit();
-
-        for link in self.links.values_mut() {
-            if link.needs_version_1 && !is_explicit {
-                link.needs_version_1 = false;
-                link.record_absent();
-            }
-            link.reconsider();
-        }
+        self.links.values_mut().for_each(Link::reconsider);
         self.wait_for_peers();
     }
 
@@ -219,10 +205,7 @@ impl<T: Routed> Driver<T> {
     /// Updates [`Shared::has_alike_peers`], unless a peer in the ring has yet to report its terms.
     pub(super) fn compare_groups(&self) {
         let own = self.mode.terms.and_then(|terms| terms.group);
-        let is_alike = |link: &Link| match link.terms {
-            _ if link.needs_version_1 => Some(false),
-            terms => terms.map(|terms| own.is_some() && terms.group == own),
-        };
+        let is_alike = |link: &Link| link.terms.map(|terms| own.is_some() && terms.group == own);
 
         let peers: Option<Vec<bool>> =
             self.links.values().filter(|link| link.is_in_ring()).map(is_alike).collect();
@@ -386,28 +369,22 @@ impl<T: Routed> Driver<T> {
     fn send(&mut self, peer: Name, terms: Terms, now: Instant) {
         let Some(link) = self.links.get_mut(&peer) else { return };
         let is_probe = !link.is_in_ring();
-        let needs_version_1 = link.needs_version_1;
         link.start_request(now);
 
         let mut outbox = self.shared.outbox.lock();
         let is_late = outbox.is_late(&peer);
         let queued_ms = self.run_ms(outbox.oldest(&peer).unwrap_or(now));
-        let (number, mut records) = if is_probe { None } else { outbox.message(&peer) }.unwrap_or_default();
+        let (number, records) = if is_probe { None } else { outbox.message(&peer) }.unwrap_or_default();
 
-        let header = if needs_version_1 {
-            records.retain(|record| !matches!(record, Record::State(state) if !state.is_in_version_1()));
-            Header::Version1 { has_bypassed: is_probe && self.shared.has_input.load(Relaxed) }
-        } else {
-            Header::Version2(Envelope {
-                sender: self.shared.cluster.node_name(),
-                terms,
-                id: MessageId { run: self.run, number },
-                ring: self.ring_hash,
-                queued_ms,
-                is_probe,
-                is_late,
-                is_leaving: !self.is_owner,
-            })
+        let header = Header {
+            sender: self.shared.cluster.node_name(),
+            terms,
+            id: MessageId { run: self.run, number },
+            ring: self.ring_hash,
+            queued_ms,
+            is_probe,
+            is_late,
+            is_leaving: !self.is_owner,
         };
         let records = message::write_records(records);
         drop(outbox);
@@ -426,19 +403,19 @@ impl<T: Routed> Driver<T> {
     fn complete(&mut self, peer: &Name, result: &Result<Progress, Failure>) {
         self.resolve(peer, result);
 
-        let is_explicit = self.is_explicit();
         let blocked_for = self.shared.outbox.lock().full_for();
         let has_capacity = result.is_ok() || self.shared.with_instance(Instance::has_capacity) == Some(true);
 
         let Some(link) = self.links.get_mut(peer) else { return };
         let (was_in_ring, was_excluded) = (link.is_in_ring(), link.exclusion.is_some());
         let was_awaited = link.confirm_at.is_some();
-        link.complete(result, is_explicit, Pressure { blocked_for, has_capacity });
+        link.complete(result, Pressure { blocked_for, has_capacity });
 
         let link = &self.links[peer];
         if let Some(failure) = self.exclusion(link).filter(|_| !was_excluded) {
             let component_id = &*self.shared.component_id;
-            tracing::warn!(component_id, %peer, reason = failure.reason(), "a node is left out of the ring");
+            let (reason, remedy) = (failure.reason(), failure.remedy());
+            tracing::warn!(component_id, %peer, reason, remedy, "a node is left out of the ring");
         }
         let has_stayed = was_in_ring && link.is_in_ring();
 

@@ -162,8 +162,6 @@ pub(super) struct Shared<T: Routed> {
     pub mode: Mutex<Mode>,
     /// Wakes the driver after a change of the outbox or the mode.
     pub wake: Notify,
-    /// Whether the component has had any input.
-    pub has_input: AtomicBool,
     /// Whether input of another owner was processed here since the driver last checked.
     pub has_foreign_state: AtomicBool,
     /// Whether all nodes of the ring give their output the same labels and destinations. Only with
@@ -295,7 +293,6 @@ impl<T: Routed> Forwarder<T> {
             ring_lock: RwLock::default(),
             mode: Mutex::default(),
             wake: Notify::new(),
-            has_input: AtomicBool::new(false),
             has_foreign_state: AtomicBool::new(false),
             has_alike_peers: AtomicBool::new(false),
             problem: Mutex::default(),
@@ -320,7 +317,6 @@ impl<T: Routed> Forwarder<T> {
     /// Queues the items that other nodes own, and processes the rest.
     pub fn apply(&self, telemetry: Telemetry, transform: &T, next: &Fanout<Otlp>) {
         let shared = &*self.shared;
-        shared.has_input.store(true, Relaxed);
         shared.disclosure.refresh(T::OUTPUT, next);
         if telemetry.parts().iter().all(is_pulled) {
             return transform.apply(telemetry, next);

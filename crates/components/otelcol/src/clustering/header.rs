@@ -6,6 +6,9 @@ use component::SharingGroup;
 use super::Clustering;
 use super::message::{MessageError, write_prefixed};
 
+/// The first byte of a request.
+const VERSION: u8 = 2;
+
 const IS_EXPLICIT: u8 = 1;
 const HAS_GROUP: u8 = 2;
 const IS_PROBE: u8 = 4;
@@ -49,9 +52,9 @@ impl MessageId {
     }
 }
 
-/// The header of version 2.
+/// What the sender of a request reports about itself and its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Envelope<'a> {
+pub(super) struct Header<'a> {
     pub sender: &'a str,
     pub terms: Terms,
     pub id: MessageId,
@@ -67,22 +70,14 @@ pub(super) struct Envelope<'a> {
     pub is_leaving: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Header<'a> {
-    /// The only version of release 1.3.0, which sends it with `enabled = true`.
-    Version1 {
-        /// Whether the sender has routed input while the receiver was outside its ring.
-        has_bypassed: bool,
-    },
-    Version2(Envelope<'a>),
-}
-
 impl<'a> Header<'a> {
+    /// Returns whether a request starts with a version that this release cannot read.
+    pub fn has_other_version(request: &[u8]) -> bool {
+        request.first().is_some_and(|version| *version != VERSION)
+    }
+
     pub fn encode(&self) -> Vec<u8> {
-        let Envelope { sender, terms, id, ring, queued_ms, is_probe, is_late, is_leaving } = match *self {
-            Self::Version1 { has_bypassed } => return vec![1, has_bypassed.into()],
-            Self::Version2(envelope) => envelope,
-        };
+        let Self { sender, terms, id, ring, queued_ms, is_probe, is_late, is_leaving } = *self;
 
         let flags = [
             (IS_EXPLICIT, terms.is_explicit),
@@ -91,7 +86,7 @@ impl<'a> Header<'a> {
             (IS_LATE, is_late),
             (IS_LEAVING, is_leaving),
         ];
-        let mut out = vec![2, flags.into_iter().map(|(flag, is_set)| flag * u8::from(is_set)).sum()];
+        let mut out = vec![VERSION, flags.into_iter().map(|(flag, is_set)| flag * u8::from(is_set)).sum()];
 
         let numbers = [terms.group.map_or(0, |group| group.0), id.run, id.number, ring, queued_ms];
         out.extend(numbers.into_iter().flat_map(u64::to_le_bytes));
@@ -101,15 +96,13 @@ impl<'a> Header<'a> {
 
     /// Removes the header from the front of a request.
     pub fn read(body: &mut &'a [u8]) -> Result<Self, MessageError> {
-        let flags = match body.take_u8()? {
-            1 => return Ok(Self::Version1 { has_bypassed: body.take_u8()? != 0 }),
-            2 => body.take_u8()?,
-            _ => return Err(MessageError::Malformed("unknown version")),
+        let [VERSION, flags] = body.take_array()? else {
+            return Err(MessageError::Malformed("unknown version"));
         };
         let has = |flag: u8| flags & flag != 0;
         let group = SharingGroup(body.take_u64_le()?);
 
-        Ok(Self::Version2(Envelope {
+        Ok(Self {
             terms: Terms { is_explicit: has(IS_EXPLICIT), group: has(HAS_GROUP).then_some(group) },
             id: MessageId { run: body.take_u64_le()?, number: body.take_u64_le()? },
             ring: body.take_u64_le()?,
@@ -118,14 +111,6 @@ impl<'a> Header<'a> {
             is_probe: has(IS_PROBE),
             is_late: has(IS_LATE),
             is_leaving: has(IS_LEAVING),
-        }))
-    }
-
-    /// Returns the terms of the sender.
-    pub fn terms(&self) -> Terms {
-        match self {
-            Self::Version1 { .. } => Terms { is_explicit: true, group: None },
-            Self::Version2(envelope) => envelope.terms,
-        }
+        })
     }
 }

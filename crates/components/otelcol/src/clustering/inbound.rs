@@ -15,8 +15,7 @@ use tokio::time::Instant;
 use super::Routed;
 use super::driver::Driver;
 use super::forwarder::Instance;
-use super::header::{Envelope, Header};
-use super::links::Link;
+use super::header::Header;
 use super::message::{self, Forward, MessageError, MovedState as _, Record, Response};
 
 /// The number of messages that may wait for the driver. Each peer sends one at a time.
@@ -39,14 +38,18 @@ pub(super) struct Incoming {
 pub(super) fn listen(cluster: &Cluster, call: &Forward) -> mpsc::Receiver<Incoming> {
     let (sender, incoming) = mpsc::channel(MAX_INCOMING);
 
-    cluster.calls().serve(call, move |body| {
-        let (reply, response) = oneshot::channel();
-        let (stored, is_stored) = oneshot::channel();
-        let sent = sender.try_send(Incoming { body, reply, stored });
-        let is_full = matches!(sent, Err(mpsc::error::TrySendError::Full(_)));
+    cluster.calls().serve(call, move |body: Bytes| {
+        let sender = sender.clone();
 
         async move {
-            if is_full {
+            if Header::has_other_version(&body) {
+                return Err(Rejection::unsupported());
+            }
+
+            let (reply, response) = oneshot::channel();
+            let (stored, is_stored) = oneshot::channel();
+            if let Err(mpsc::error::TrySendError::Full(_)) = sender.try_send(Incoming { body, reply, stored })
+            {
                 return Ok(Response::Full);
             }
 
@@ -80,77 +83,46 @@ impl<T: Routed> Driver<T> {
 
     /// Returns `None` if this node does not share the component with the sender.
     fn handle(&mut self, header: &Header<'_>, block: &[u8], stored: Stored) -> Option<Response> {
-        let is_admitted = self.mode.terms?.admits(header.terms());
-
-        match *header {
-            Header::Version1 { .. } if !is_admitted || self.mode.stop_at.is_some() => None,
-            Header::Version1 { has_bypassed } => self.handle_version_1(has_bypassed, block, stored),
-            Header::Version2(envelope) if is_admitted => self.handle_version_2(&envelope, block, stored),
-            Header::Version2(envelope) => {
-                self.links.get_mut(envelope.sender)?.record_absent();
-                self.update_ring();
-                None
-            }
+        if !self.mode.terms?.admits(header.terms) {
+            self.links.get_mut(header.sender)?.record_absent();
+            self.update_ring();
+            return None;
         }
-    }
+        self.observe(header);
 
-    fn handle_version_1(&mut self, has_bypassed: bool, block: &[u8], stored: Stored) -> Option<Response> {
-        let records = match self.read(block) {
-            Ok(records) => records,
-            Err(response) => return Some(response),
-        };
-
-        // A probe of this version does not name its sender.
-        if records.is_empty() {
-            self.links.values_mut().for_each(Link::reconsider);
-        }
-        if has_bypassed {
-            self.shared.with_instance(|instance| instance.transform.discard_outdated());
-        }
-        self.accept(records, stored).map(|()| Response::Accepted)
-    }
-
-    fn handle_version_2(
-        &mut self,
-        envelope: &Envelope<'_>,
-        block: &[u8],
-        stored: Stored,
-    ) -> Option<Response> {
-        self.observe(envelope);
-
-        let link = self.links.get(envelope.sender);
-        let has_records = envelope.id.number > 0;
-        let is_new = has_records && !link.is_some_and(|link| envelope.id.is_covered_by(link.last_accepted));
+        let link = self.links.get(header.sender);
+        let has_records = header.id.number > 0;
+        let is_new = has_records && !link.is_some_and(|link| header.id.is_covered_by(link.last_accepted));
         let is_repeated = has_records && !is_new;
 
         // Only an owner forwards records again. That ends, because each step leads to a node that the key prefers.
         if !self.is_owner && !is_repeated {
-            return self.is_unsettled(envelope.sender).then_some(Response::Leaving);
+            return self.is_unsettled(header.sender).then_some(Response::Leaving);
         }
 
-        if is_new || envelope.is_probe {
+        if is_new || header.is_probe {
             match self.read(block) {
                 Ok(records) => self.accept(records, stored)?,
                 Err(response) => return Some(response),
             }
         }
-        if let Some(link) = self.links.get_mut(envelope.sender).filter(|_| is_new) {
-            link.last_accepted = envelope.id;
+        if let Some(link) = self.links.get_mut(header.sender).filter(|_| is_new) {
+            link.last_accepted = header.id;
         }
 
-        let is_settled = envelope.ring == self.ring_hash && !self.is_unsettled(envelope.sender);
+        let is_settled = header.ring == self.ring_hash && !self.is_unsettled(header.sender);
         Some(if is_settled { Response::Accepted } else { Response::Unsettled })
     }
 
     /// Draws the conclusions from what a peer reports about itself.
-    fn observe(&mut self, envelope: &Envelope<'_>) {
+    fn observe(&mut self, header: &Header<'_>) {
         let arrived_ms = self.run_ms(Instant::now());
-        let Some(link) = self.links.get_mut(envelope.sender) else { return };
-        link.terms = Some(envelope.terms);
-        let is_late = link.record_arrival(envelope.queued_ms, arrived_ms) || envelope.is_late;
-        let has_new_ring = std::mem::replace(&mut link.last_ring, envelope.ring) != envelope.ring;
+        let Some(link) = self.links.get_mut(header.sender) else { return };
+        link.terms = Some(header.terms);
+        let is_late = link.record_arrival(header.queued_ms, arrived_ms) || header.is_late;
+        let has_new_ring = std::mem::replace(&mut link.last_ring, header.ring) != header.ring;
 
-        if !envelope.is_leaving {
+        if !header.is_leaving {
             link.reconsider();
         } else if link.is_in_ring() {
             link.record_leaving();
@@ -161,7 +133,7 @@ impl<T: Routed> Driver<T> {
         self.compare_groups();
 
         let is_waiting = self.shared.hold.lock().is_waiting();
-        if (has_new_ring && envelope.ring != self.ring_hash) || (T::IS_ORDERED && is_late && !is_waiting) {
+        if (has_new_ring && header.ring != self.ring_hash) || (T::IS_ORDERED && is_late && !is_waiting) {
             self.wait_for_peers();
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use cluster::{PeerError, RejectionKind};
+use cluster::{PeerError, RejectionKind, UPGRADE_STEP};
 use tokio::time::Instant;
 
 use super::header::MessageId;
@@ -55,6 +55,7 @@ impl Failure {
     pub fn check(result: Result<Response, PeerError>) -> Result<Progress, Self> {
         let response = result.map_err(|error| match error.rejection_kind() {
             Some(RejectionKind::NoHandler | RejectionKind::NotClustered) => Self::Absent,
+            Some(RejectionKind::Unsupported) => Self::Unreadable,
             _ => Self::Transport(error.to_string()),
         })?;
 
@@ -76,6 +77,10 @@ impl Failure {
             Self::Unreadable => "it cannot read the messages of this release",
             Self::Transport(error) => error,
         }
+    }
+
+    pub fn remedy(&self) -> Option<&'static str> {
+        (*self == Self::Unreadable).then_some(UPGRADE_STEP)
     }
 }
 
@@ -116,9 +121,7 @@ pub(super) struct Link {
     started: SystemTime,
     /// Why the peer is outside the ring, once that has lasted for [`REPORT_DELAY`].
     pub exclusion: Option<Failure>,
-    /// Whether the peer reads only version 1 of the request.
-    pub needs_version_1: bool,
-    /// The terms in the peer's last request of version 2.
+    /// The terms in the peer's last request.
     pub terms: Option<Terms>,
     /// Set until the peer has responded with [`Progress::Settled`] to a request that is not older than this.
     pub confirm_at: Option<Instant>,
@@ -147,7 +150,6 @@ impl Link {
         Self {
             started,
             exclusion: None,
-            needs_version_1: false,
             terms: None,
             confirm_at: None,
             last_accepted: MessageId::default(),
@@ -242,7 +244,7 @@ impl Link {
     /// Requires a confirmation at this time, unless the peer can have nothing for this node or cannot report it.
     pub fn await_confirmation(&mut self, at: Instant) {
         let is_outside = self.absent_backoff.is_some() || self.exclusion.is_some();
-        if !is_outside && !self.needs_version_1 && self.presence != Presence::Gone {
+        if !is_outside && self.presence != Presence::Gone {
             self.confirm_at = Some(at);
         }
     }
@@ -265,9 +267,8 @@ impl Link {
         self.pending = Some(Pending { sent_at: now, is_probe: !self.is_in_ring, is_outdated: false });
     }
 
-    /// Records the result of the pending request. `is_explicit` specifies whether this node may share the
-    /// component with nodes of release 1.3.0.
-    pub fn complete(&mut self, result: &Result<Progress, Failure>, is_explicit: bool, pressure: Pressure) {
+    /// Records the result of the pending request.
+    pub fn complete(&mut self, result: &Result<Progress, Failure>, pressure: Pressure) {
         let Some(request) = self.pending.take().filter(|_| self.presence != Presence::Gone) else { return };
 
         match result {
@@ -283,11 +284,6 @@ impl Link {
                 self.confirm_at = None;
                 self.retry_at = Instant::now() + RETRY_BACKOFF;
             }
-            Err(Failure::Unreadable) if is_explicit && !self.needs_version_1 => {
-                self.needs_version_1 = true;
-                self.confirm_at = None;
-            }
-            Err(Failure::Unreadable) if !is_explicit => self.fail(request, &Failure::Absent, pressure),
             Err(failure) => self.fail(request, failure, pressure),
         }
     }

@@ -48,12 +48,6 @@ pub(crate) trait MovedState: Sized + Send + 'static {
     /// Returns an upper bound for the encoded size of the fields that have a variable length.
     fn size(&self) -> usize;
 
-    /// Returns whether version 1 of the request has this kind of state. Otherwise, the state ends when it
-    /// moves to a node of release 1.3.0.
-    fn is_in_version_1(&self) -> bool {
-        true
-    }
-
     /// Appends the encoded state.
     fn write(&self, out: &mut Vec<u8>);
 

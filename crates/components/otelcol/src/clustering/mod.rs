@@ -85,10 +85,6 @@ pub(crate) trait Routed: Transform<Signal = Otlp> + Buffering<Otlp> {
     /// Merges state that another node has sent, or that this node was unable to send.
     fn adopt(&self, moved: Vec<Self::Moved>, next: &Fanout<Otlp>);
 
-    /// Called if a node of release 1.3.0 may have processed input that this node regarded as its own. Later
-    /// releases send the resulting state instead.
-    fn discard_outdated(&self) {}
-
     /// Called if this node may have gained keys without their state, as after the crash of their owner.
     fn expect_missing_state(&self) {}
 }

@@ -277,7 +277,7 @@ impl DeltaToCumulative {
     pub(crate) fn accumulate(&self, telemetry: Telemetry, next: &Fanout<Otlp>) -> Telemetry {
         let has_peers = self.cluster.as_ref().is_some_and(|cluster| cluster.peers().len() > 1);
         let mut streams = self.streams.lock();
-        // With the block, the former owner of a series may be a node of release 1.3.0, whose totals do not move.
+        // With the block, the manual guarantees a zero before every new total.
         let may_restart = self.arguments.clustering.as_ref().is_some_and(|clustering| clustering.enabled)
             || streams.has_loss_within(self.arguments.max_stale);
 
@@ -430,11 +430,6 @@ impl Routed for DeltaToCumulative {
 
     fn adopt(&self, moved: Vec<MovedSeries>, _: &Fanout<Otlp>) {
         self.streams.lock().adopt(moved);
-    }
-
-    /// An old total that followed a lower one would count a second time in `rate()`.
-    fn discard_outdated(&self) {
-        self.streams.lock().remove_foreign(&|_| true).for_each(drop);
     }
 
     fn expect_missing_state(&self) {

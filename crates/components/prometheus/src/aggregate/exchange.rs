@@ -204,6 +204,10 @@ fn has_been_working(cluster: &Cluster, before: &Peer) -> bool {
 }
 
 fn respond(shared: &Weak<Shared>, scope: &str, request: &[u8]) -> Result<Bytes, Rejection> {
+    if aggregate::has_other_version(request) {
+        return Err(Rejection::unsupported());
+    }
+
     let shared = shared.upgrade().ok_or("the component was removed")?;
     let reach = shared.reach();
     if reach == Reach::Node || reach.scope(&shared.id) != scope {

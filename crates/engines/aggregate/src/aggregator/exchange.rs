@@ -15,7 +15,7 @@ use super::orphans::ORPHANS;
 use super::response::{Notice, PeerStatus, Progress, Response};
 use super::{Aggregator, node_hash};
 use crate::attendance::{self, PeerProcess, ProcessId};
-use crate::codec::{Reader, Version, Writer};
+use crate::codec::{MESSAGE_VERSION, Reader, Writer};
 use crate::directory::Directory;
 use crate::ending::Ending;
 use crate::rule::{Kind, Output};
@@ -130,7 +130,7 @@ impl Aggregator {
 
     /// Returns a request that has only the greeting.
     pub(super) fn start_request(&self) -> Writer {
-        let mut out = Writer(vec![Version::V2 as u8]);
+        let mut out = Writer(vec![MESSAGE_VERSION]);
         out.fixed(self.sender);
 
         encode_announcement(GREETING, self.rules.directory.hash(), &mut out);
@@ -180,21 +180,20 @@ impl Aggregator {
     }
 
     fn merge_request(&mut self, request: &[u8], now: i64) -> Option<MergedRequest> {
-        let mut input = Reader(request);
-        let version = Version::decode(&mut input)?;
+        let mut input = Reader(request.strip_prefix(&[MESSAGE_VERSION])?);
         let sender = input.fixed()?;
 
         let partitions = self.states.iter().flat_map(|state| state.partitions.values());
         let used: usize = partitions.map(|partition| partition.output.bytes).sum();
         let free_bytes = Cell::new(self.group_memory.saturating_sub(used));
 
-        let greeting = Delivery::decode(&mut input, version, &mut self.member_lists)?;
+        let greeting = Delivery::decode(&mut input, &mut self.member_lists)?;
         let rules = (greeting.rule == GREETING).then_some(greeting.presumed_mark)?;
         self.record_announcement(rules, now);
 
         let mut merged = MergedRequest { sender, rules, partitions: BTreeSet::new() };
         while !input.is_empty() {
-            let delivery = Delivery::decode(&mut input, version, &mut self.member_lists)?;
+            let delivery = Delivery::decode(&mut input, &mut self.member_lists)?;
 
             if delivery.rule == DEPARTURE {
                 self.attendance.dismiss(ProcessId(delivery.presumed_mark), now);

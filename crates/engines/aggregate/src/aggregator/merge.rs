@@ -7,7 +7,7 @@ use std::cell::Cell;
 
 use super::Aggregator;
 use crate::admission::Admission;
-use crate::codec::{Reader, Version, Writer};
+use crate::codec::{Reader, Writer};
 use crate::member::SharedLists;
 use crate::outbox::{END_OF_FRAMES, FRAME_FOLLOWS};
 use crate::partition::{Entry, Merge, Partition, ReceivedFrame};
@@ -35,7 +35,7 @@ impl<'a> Delivery<'a> {
         out.flag(END_OF_FRAMES);
     }
 
-    pub(super) fn decode(input: &mut Reader<'a>, version: Version, lists: &mut SharedLists) -> Option<Self> {
+    pub(super) fn decode(input: &mut Reader<'a>, lists: &mut SharedLists) -> Option<Self> {
         let mut delivery = Self {
             rule: input.fixed()?,
             partition: input.partition()?,
@@ -47,8 +47,8 @@ impl<'a> Delivery<'a> {
                 sequence: input.varint()?,
                 window: input.time()?,
                 entries: input.bytes()?,
-                annotations: if version == Version::V2 { input.bytes()? } else { &[] },
-                members: lists.share(if version == Version::V2 { input.bytes()? } else { &[] }),
+                annotations: input.bytes()?,
+                members: lists.share(input.bytes()?),
             });
         }
         Some(delivery)

@@ -1,13 +1,13 @@
 //! The response to a request with partials.
 //!
-//! It has the byte of version 2, a [`PeerStatus`], a bit set of the partitions that the node holds and then,
+//! It has the version byte, a [`PeerStatus`], a bit set of the partitions that the node holds and then,
 //! for each of them and each rule, the sender's mark and the last written window. Further entries of that form
 //! have a [`Notice`] in the rule's hash, so a node that does not know them takes them for those of other rules.
 
 use std::collections::BTreeMap;
 
 use crate::attendance::DeliveryTimes;
-use crate::codec::{Reader, Version, Writer};
+use crate::codec::{MESSAGE_VERSION, Reader, Writer};
 use crate::directory::Directory;
 use crate::{PARTITIONS, Timestamps};
 
@@ -107,7 +107,7 @@ impl Response {
     }
 
     pub(super) fn encode(&self, recipients_rules: u64) -> Vec<u8> {
-        let mut out = Writer(vec![Version::V2 as u8]);
+        let mut out = Writer(vec![MESSAGE_VERSION]);
         self.status.encode(recipients_rules, &mut out);
 
         out.fixed(self.held);
@@ -122,7 +122,7 @@ impl Response {
 
     /// Also returns `None` if the response refers to rules that this node had before `own`.
     pub(super) fn decode(bytes: &[u8], own: &Directory) -> Option<Self> {
-        let mut input = Reader(bytes.strip_prefix(&[Version::V2 as u8])?);
+        let mut input = Reader(bytes.strip_prefix(&[MESSAGE_VERSION])?);
         let status = PeerStatus::decode(&mut input, own)?;
 
         let mut response = Self { status, held: input.fixed()?, progress: BTreeMap::new() };

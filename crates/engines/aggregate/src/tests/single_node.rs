@@ -137,14 +137,16 @@ fn rule_that_the_owner_lacks_is_reported() {
 }
 
 #[test]
-fn greeting_of_version_1_gets_the_response_of_version_2() {
+fn request_of_another_version_is_rejected() {
     let mut owner = standalone(&[rule(&["max"])]);
     let mut request = new_aggregator(&[rule(&["max"])], 2, START).request("owner").unwrap();
     let response = owner.respond(&request, START).unwrap();
     assert_eq!((request[0], response[0]), (2, 2));
+    assert!(!crate::has_other_version(&request));
 
     request[0] = 1;
-    assert_eq!(owner.respond(&request, START), Some(response));
+    assert!(crate::has_other_version(&request));
+    assert_eq!(owner.respond(&request, START), None);
 }
 
 #[test]

@@ -6,7 +6,6 @@ use std::sync::atomic::AtomicUsize;
 use component::Locality;
 use model::Receipt;
 
-use super::super::header::{Envelope, MessageId};
 use super::*;
 
 fn writing_to(network: &Network, number: u8, address: &str) -> Node<TailSampling> {
@@ -24,21 +23,6 @@ fn send_tracked<T: Routed>(node: &Node<T>, telemetry: Telemetry) -> Arc<OnceLock
     node.send(telemetry.with_origin_and_receipt(Some(origin()), &receipt));
     receipt.acknowledge();
     result
-}
-
-/// Makes a node respond as release 1.3.0 does with the block. Returns the counters of requests and items.
-fn serve_version_1(cluster: &Cluster) -> Arc<[AtomicUsize; 2]> {
-    let counters = Arc::new([0, 0].map(AtomicUsize::new));
-    let counted = counters.clone();
-
-    cluster.calls().serve(&forward(), move |body: Bytes| {
-        counted[0].fetch_add(1, Relaxed);
-        let records = decompress::<Infallible>(Kind::Metrics, &body[2..]).ok().filter(|_| body[0] == 1);
-        counted[1].fetch_add(records.iter().flatten().map(Record::input_items).sum(), Relaxed);
-
-        std::future::ready(Ok(if records.is_some() { Response::Accepted } else { Response::Malformed }))
-    });
-    counters
 }
 
 #[tokio::test(start_paused = true)]
@@ -79,26 +63,29 @@ async fn node_that_starts_to_share_late_enters_the_ring_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn previous_release_is_in_the_ring_only_with_the_block() {
-    let network = Network::new();
-    let mut node = Node::<DeltaToCumulative>::start(&network, 1, "");
-    let older = join(&network, 2);
-    let counters = serve_version_1(&older);
+async fn node_with_another_version_of_the_request_is_rejected_and_left_out() {
+    for settings in ["", ENABLED] {
+        let network = Network::new();
+        let node = Node::<DeltaToCumulative>::start(&network, 1, settings);
+        let older = join(&network, 2);
+        let requests = Arc::new(AtomicUsize::new(0));
+        let counted = requests.clone();
+        older.calls().serve(&forward(), move |_| {
+            counted.fetch_add(1, Relaxed);
+            std::future::ready(Ok(Response::Malformed))
+        });
 
-    node.send(deltas(1));
-    sleep(300 * SECOND).await;
-    assert_eq!((node.output_items(), node.ring_nodes(), node.component.problem()), (20, 1, None));
-    assert!(counters[0].load(Relaxed) < 15, "{counters:?}");
-    assert!(older.calls().ask(&forward(), "node-1", &version_1::<Infallible>(&[])).await.is_err());
+        node.send(deltas(1));
+        sleep(300 * SECOND).await;
+        assert_eq!((node.output_items(), node.ring_nodes()), (20, 1));
+        assert_eq!(node.metric("collector_otelcol_cluster_excluded_nodes"), 1);
+        assert!(requests.load(Relaxed) < 15, "{requests:?}");
 
-    node.reload(ENABLED);
-    sleep(SETTLE).await;
-    node.send(deltas(2));
-    sleep(SECOND).await;
-
-    let kept = totals_of(10, &node.output());
-    assert!((1..20).contains(&kept), "{kept}");
-    assert_eq!(counters[1].load(Relaxed), 20 - kept);
+        let records = write_records(&[Record::<Infallible>::Input(deltas(2).into_parts().remove(0))]);
+        let version_1 = compress(&records, vec![1, 0]).unwrap();
+        let error = older.calls().ask(&forward(), "node-1", &version_1).await.unwrap_err();
+        assert_eq!((error.rejection_kind(), node.output_items()), (Some(RejectionKind::Unsupported), 0));
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -142,21 +129,11 @@ async fn message_that_is_sent_again_is_processed_once() {
     let terms = Terms::new(None, Footprint::default().group(false)).unwrap();
     let records = write_records(&[Record::<Infallible>::Input(spans([1], 1).into_parts().remove(0))]);
     for (run, number) in [(7, 1), (7, 1), (7, 2), (7, 1), (8, 1)] {
-        let id = MessageId { run, number };
-        let envelope = Envelope {
-            sender: "node-2",
-            terms,
-            id,
-            ring: 0,
-            queued_ms: 0,
-            is_probe: false,
-            is_late: false,
-            is_leaving: false,
-        };
-        let header = Header::Version2(envelope).encode();
-        assert_eq!(Header::read(&mut &header[..]), Ok(Header::Version2(envelope)));
+        let header = header("node-2", terms, MessageId { run, number });
+        let encoded = header.encode();
+        assert_eq!(Header::read(&mut &encoded[..]), Ok(header));
 
-        let response = sender.calls().ask(&forward(), "node-1", &compress(&records, header).unwrap()).await;
+        let response = sender.calls().ask(&forward(), "node-1", &compress(&records, encoded).unwrap()).await;
         assert_eq!(response, Ok(Response::Unsettled));
     }
 

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use bytes::Bytes;
 use cluster::memory::Network;
-use cluster::{Clock, Config, Key};
+use cluster::{Clock, Config, Key, RejectionKind};
 use component::{FootprintCell, Services, StateLimit};
 use model::flow::{Consume, MetadataPolicy, QueueControl, TenantKey, Visitor};
 use otlp::{Origin, Part};
@@ -21,7 +21,7 @@ use serde_json::{Value as Json, json};
 use tokio::runtime::Handle;
 use tokio::time::sleep;
 
-use super::header::Header;
+use super::header::{Header, MessageId};
 use super::message::{
     Forward, MessageError, Record, Response, compress, decompress, read_records, write_records,
 };
@@ -43,9 +43,9 @@ fn forward() -> Forward {
     Forward { component: "x".to_owned() }
 }
 
-/// Returns a request as release 1.3.0 sends it.
-fn version_1<S: MovedState>(records: &[Record<S>]) -> Bytes {
-    compress(&write_records(records), Header::Version1 { has_bypassed: false }.encode()).unwrap()
+/// Returns the header of a message with records, from a node that has another ring.
+fn header(sender: &str, terms: Terms, id: MessageId) -> Header<'_> {
+    Header { sender, terms, id, ring: 0, queued_ms: 0, is_probe: false, is_late: false, is_leaving: false }
 }
 
 /// An exporter that forwards the tenant header.
@@ -339,7 +339,7 @@ async fn malformed_request_is_rejected_and_disabled_node_has_no_handler() {
     sleep(SETTLE).await;
 
     let response =
-        plain.cluster.calls().ask(&forward(), "node-1", &Bytes::from_static(b"\x01\0\x05junk")).await;
+        plain.cluster.calls().ask(&forward(), "node-1", &Bytes::from_static(b"\x02\0\x05junk")).await;
     assert_eq!(response, Ok(Response::Malformed));
 
     plain.send(spans(0..20, 1));
@@ -383,7 +383,9 @@ async fn trace_that_reaches_the_wrong_node_moves_to_its_owner() {
     let nodes = [sampler(&network, 1), sampler(&network, 2)];
     sleep(SETTLE).await;
 
-    let body = version_1(&[Record::<Infallible>::Input(spans(0..40, 1).into_parts().remove(0))]);
+    let header = header("node-1", Terms { is_explicit: true, group: None }, MessageId { run: 1, number: 1 });
+    let records = write_records(&[Record::<Infallible>::Input(spans(0..40, 1).into_parts().remove(0))]);
+    let body = compress(&records, header.encode()).unwrap();
     nodes[0].cluster.calls().ask(&forward(), "node-2", &body).await.unwrap();
     sleep(SETTLE).await;
     nodes[0].send(spans(0..40, 1));

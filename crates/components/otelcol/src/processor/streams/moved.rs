@@ -27,10 +27,6 @@ impl MovedState for MovedSeries {
         self.state.len()
     }
 
-    fn is_in_version_1(&self) -> bool {
-        false
-    }
-
     fn write(&self, out: &mut Vec<u8>) {
         out.extend(self.key.to_le_bytes());
         out.extend(self.id.to_le_bytes());

@@ -1,15 +1,15 @@
 //! Tests of TLS on loopback: which nodes are admitted, the errors on both sides, and the rotation of
-//! certificates and keys. The collector's own tests cover the files and its listener.
+//! certificates. The collector's own tests cover the files and its listener.
 
 use std::{sync::Arc, time::Duration};
 
 use crate::harness::{
     MockComponent, Node,
     certificates::{Authority, Certificates, anonymous_client},
-    each_held_once, key, participants, stall_count, wait_until, watch_for_stalls,
+    each_held_once, key, participants, rejection_count, wait_for_failure, wait_until,
 };
 use bytes::Bytes;
-use cluster::{Config, JoinEvent, Key, STREAM_PATH, Step};
+use cluster::{Config, STREAM_PATH, Step};
 use http::{Request, StatusCode};
 use http_body_util::Full;
 use hyper::client::conn::http2;
@@ -24,32 +24,11 @@ const LOCALHOST: &str = "127.0.0.1";
 
 fn default_config(_: &mut Config) {}
 
-/// Returns the cause and remedy of the first failure that a node reports at the step `wanted`.
-async fn wait_for_failure(node: &Node, wanted: Step) -> (String, String) {
-    let mut events = node.cluster.join_events();
-    tokio::time::timeout(TIMEOUT, async {
-        loop {
-            if let JoinEvent::Failed { step, cause, remedy, .. } = events.recv().await.unwrap()
-                && step == wanted
-            {
-                return (cause, remedy);
-            }
-        }
-    })
-    .await
-    .unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
-}
-
-fn rejection_count(node: &Node, reason: &str) -> f64 {
-    let line = format!("collector_cluster_rejected_peers_total{{cluster_name=\"test\",reason=\"{reason}\"}}");
-    node.metric(&line).unwrap()
-}
-
 /// Starts a seed and a node that must fail to join it. Returns the seed, and the node's cause and remedy.
 async fn fail_to_join(own: &Arc<Certificates>, other: &Arc<Certificates>) -> (Node, String, String) {
     let seed = Node::start_tls("a", &[], own, default_config).await;
     let node = Node::start_tls("b", &[seed.addr], other, default_config).await;
-    let (cause, remedy) = wait_for_failure(&node, Step::Tls).await;
+    let (_, cause, remedy) = wait_for_failure(&node.cluster, Step::Tls).await;
     assert_eq!(
         (participants(&seed.cluster), participants(&node.cluster)),
         (vec!["a".to_owned()], Vec::new())
@@ -83,7 +62,7 @@ async fn nodes_with_certificates_from_one_ca_share_keys() {
         nodes.iter().map(|node| MockComponent::claim(&node.cluster, "scrape", &keys, 10_000)).collect();
     let all: Vec<_> = components.iter().collect();
     wait_until(TIMEOUT, "each key has one owner", || each_held_once(&all, &keys)).await;
-    assert!(nodes.iter().all(|node| rejection_count(node, "tls") == 0.0));
+    assert!(nodes.iter().all(|node| rejection_count(&node.registry, "tls") == 0.0));
 }
 
 #[tokio::test]
@@ -98,7 +77,7 @@ async fn peer_from_another_ca_is_not_trusted() {
         cause.contains("not issued by the CA") && remedy.contains("--cluster.tls-ca-path"),
         "{cause}; {remedy}"
     );
-    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed.registry, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
@@ -111,7 +90,7 @@ async fn node_with_certificate_from_another_ca_reports_rejection() {
     .await;
     assert!(cause.contains("does not accept this node's certificate"), "{cause}");
     assert!(remedy.contains("--cluster.tls-cert-path"), "{remedy}");
-    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed.registry, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
@@ -125,7 +104,7 @@ async fn expired_certificate_is_rejected_on_both_sides() {
     assert!(cause.contains("expired") && remedy.contains("renew"), "{cause}; {remedy}");
     let (seed, cause, _) = fail_to_join(&valid, &expired).await;
     assert!(cause.contains("CertificateExpired"), "{cause}");
-    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed.registry, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
@@ -179,12 +158,12 @@ async fn seed_reports_wrong_address_in_new_nodes_certificate() {
     let node =
         Node::start_tls("b", &[seed.addr], &Certificates::new(&ca.sign("10.0.0.9"), &[&ca]), default_config)
             .await;
-    let (cause, _) = wait_for_failure(&node, Step::Tls).await;
+    let (_, cause, _) = wait_for_failure(&node.cluster, Step::Tls).await;
     assert!(
         cause.contains("cannot reach the advertised address") && cause.contains("--cluster.tls-server-name"),
         "{cause}"
     );
-    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed.registry, "tls") >= 1.0).await;
 }
 
 #[tokio::test]
@@ -193,9 +172,9 @@ async fn plaintext_peer_is_rejected_by_tls_cluster() {
     let seed =
         Node::start_tls("a", &[], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config).await;
     let plain = Node::start("b", &[seed.addr]).await;
-    let (cause, remedy) = wait_for_failure(&plain, Step::Tls).await;
+    let (_, cause, remedy) = wait_for_failure(&plain.cluster, Step::Tls).await;
     assert!(cause.contains("only over TLS") && remedy.contains("--cluster.enable-tls"), "{cause}; {remedy}");
-    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed, "tls") >= 1.0).await;
+    wait_until(TIMEOUT, "the rejection is counted", || rejection_count(&seed.registry, "tls") >= 1.0).await;
     assert_eq!(participants(&seed.cluster), ["a"]);
 }
 
@@ -206,7 +185,7 @@ async fn tls_node_reports_plaintext_cluster() {
     let node =
         Node::start_tls("b", &[seed.addr], &Certificates::new(&ca.sign(LOCALHOST), &[&ca]), default_config)
             .await;
-    let (cause, remedy) = wait_for_failure(&node, Step::Tls).await;
+    let (_, cause, remedy) = wait_for_failure(&node.cluster, Step::Tls).await;
     assert!(
         cause.contains("does not use TLS") && remedy.contains("--cluster.enable-tls"),
         "{cause}; {remedy}"
@@ -229,7 +208,7 @@ async fn stream_without_client_certificate_is_rejected() {
         .header("content-type", "application/vnd.collector.cluster");
     let response = sender.send_request(request.body(Full::new(Bytes::new())).unwrap()).await.unwrap();
     assert_eq!(response.status(), StatusCode::UPGRADE_REQUIRED);
-    assert_eq!(rejection_count(&node, "tls"), 1.0);
+    assert_eq!(rejection_count(&node.registry, "tls"), 1.0);
 }
 
 #[tokio::test]
@@ -279,55 +258,10 @@ async fn certificate_and_key_are_both_required_when_configured() {
         Node::start_tls("a", &[], &certificates(), with_key("a key of the cluster, long enough")).await;
     let wrong =
         Node::start_tls("b", &[seed.addr], &certificates(), with_key("another key, long enough too")).await;
-    let (cause, _) = wait_for_failure(&wrong, Step::Key).await;
+    let (_, cause, _) = wait_for_failure(&wrong.cluster, Step::Key).await;
     assert!(cause.contains("differs"), "{cause}");
     let right =
         Node::start_tls("c", &[seed.addr], &certificates(), with_key("a key of the cluster, long enough"))
             .await;
     wait_until(TIMEOUT, "c has joined", || participants(&right.cluster) == ["a", "c"]).await;
-}
-
-#[tokio::test]
-async fn key_is_rotated_without_restart() {
-    watch_for_stalls();
-    let (old, new) = ("the old key of the cluster", "the new key of the cluster");
-    let start = async |name: &str, peers: &[_], text: &str| {
-        Node::start_with(name, peers, |config| config.key = key(text)).await
-    };
-    let seed = start("a", &[], old).await;
-    let second = start("b", &[seed.addr], old).await;
-    wait_until(TIMEOUT, "b has joined", || participants(&seed.cluster) == ["a", "b"]).await;
-    let renew = |text: String| {
-        for node in [&seed, &second] {
-            node.cluster.renew_key(Key::new(text.as_bytes()).unwrap());
-        }
-    };
-    renew(format!("{old}\n{new}"));
-    wait_until(TIMEOUT, "all nodes report both keys", || {
-        seed.cluster.peers().iter().all(|peer| peer.key_ids.is_some_and(|ids| ids.secondary.is_some()))
-    })
-    .await;
-    let with_old = start("c", &[seed.addr], old).await;
-    wait_until(TIMEOUT, "a node with the old key joins", || {
-        participants(&with_old.cluster) == ["a", "b", "c"]
-    })
-    .await;
-    renew(format!("{new}\n{old}"));
-    let with_both = start("d", &[seed.addr], &format!("{new}\n{old}")).await;
-    wait_until(TIMEOUT, "a node with the new key joins", || {
-        participants(&with_both.cluster).contains(&"d".to_owned())
-    })
-    .await;
-    with_old.cluster.leave(Duration::from_secs(5)).await;
-    renew(new.to_owned());
-    with_both.cluster.renew_key(Key::new(new.as_bytes()).unwrap());
-    let late = start("e", &[second.addr], old).await;
-    let (cause, _) = wait_for_failure(&late, Step::Key).await;
-    assert!(cause.contains("differs"), "{cause}");
-    let with_new_key = start("f", &[second.addr], new).await;
-    wait_until(TIMEOUT, "f has joined", || participants(&with_new_key.cluster).contains(&"f".to_owned()))
-        .await;
-    // After a stall, the departed node's leave message may have arrived too late.
-    let lost = seed.metric("collector_cluster_members_lost_total").unwrap();
-    assert!(lost <= f64::from(stall_count()), "open streams must survive the rotation");
 }

@@ -1,12 +1,6 @@
-//! A TCP relay in front of a node. It records the traffic to the node and can replay part of it.
+//! A TCP relay in front of a node. It records the traffic to the node and can replay it.
 
-use std::{
-    net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-};
+use std::{net::SocketAddr, sync::Arc};
 
 use parking_lot::Mutex;
 use tokio::{
@@ -38,7 +32,6 @@ struct Recording {
 pub struct Relay {
     pub addr: SocketAddr,
     recorded: Recorded,
-    repeat: Arc<AtomicBool>,
     task: AbortHandle,
 }
 
@@ -54,34 +47,26 @@ impl Relay {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let recorded = Recorded::default();
-        let repeat = Arc::<AtomicBool>::default();
-        let shared = (recorded.clone(), repeat.clone());
+        let shared = recorded.clone();
         let task = tokio::spawn(async move {
             while let Ok((from, _)) = listener.accept().await {
-                let (recorded, repeat) = shared.clone();
+                let recorded = shared.clone();
                 let Ok(to) = TcpStream::connect(to).await else { continue };
                 let connection_index = recorded.lock().len();
                 recorded.lock().push(Recording::default());
                 let ((from, mut client_writer), (mut responses, to)) = (from.into_split(), to.into_split());
                 // Either side may close at any time.
                 tokio::spawn(async move { drop(copy(&mut responses, &mut client_writer).await) });
-                tokio::spawn(
-                    async move { drop(forward(from, to, recorded, connection_index, repeat).await) },
-                );
+                tokio::spawn(async move { drop(forward(from, to, recorded, connection_index).await) });
             }
         });
-        Self { addr, recorded, repeat, task: task.abort_handle() }
+        Self { addr, recorded, task: task.abort_handle() }
     }
 
     /// Returns the recorded traffic by connection, up to the last DATA frame. The node would ignore a stream
     /// that is reset immediately.
     pub fn recorded(&self) -> Vec<Vec<u8>> {
         self.recorded.lock().iter().map(|recorded| recorded.bytes[..recorded.end_of_data].to_vec()).collect()
-    }
-
-    /// Duplicates the next DATA frame.
-    pub fn repeat_next_data(&self) {
-        self.repeat.store(true, Ordering::Relaxed);
     }
 }
 
@@ -90,7 +75,6 @@ async fn forward(
     mut to: OwnedWriteHalf,
     recorded: Recorded,
     connection_index: usize,
-    repeat: Arc<AtomicBool>,
 ) -> std::io::Result<()> {
     let mut preface = vec![0; PREFACE];
     from.read_exact(&mut preface).await?;
@@ -104,9 +88,6 @@ async fn forward(
         from.read_exact(&mut frame[HEADER..]).await?;
         record(&mut recorded.lock()[connection_index], &frame);
         to.write_all(&frame).await?;
-        if frame[3] == DATA && length > 0 && repeat.swap(false, Ordering::Relaxed) {
-            to.write_all(&frame).await?;
-        }
     }
 }
 

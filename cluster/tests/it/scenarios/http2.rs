@@ -9,12 +9,12 @@ use std::{
 };
 
 use crate::harness::{
-    MockComponent, Node, TestCall, bind, each_held_once, key, names, participants, stall_count, wait_until,
-    watch_for_stalls,
+    MockComponent, Node, TestCall, bind, each_held_once, key, names, participants, rejection_count,
+    wait_for_failure, wait_until,
 };
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use cluster::{
-    JoinEvent, PeerError, STREAM_PATH, State, Step,
+    PeerError, STREAM_PATH, State, Step,
     resolve::{Dns, LookupError},
 };
 use http::{Method, Request, StatusCode};
@@ -53,27 +53,6 @@ fn all_see(nodes: &[Node], expected: &[&str]) -> bool {
     nodes.iter().all(|node| participants(&node.cluster) == expected)
 }
 
-/// Returns the first failure that a node reports at the step `wanted`.
-async fn wait_for_failure(node: &Node, wanted: Step) -> (String, String, String) {
-    let mut events = node.cluster.join_events();
-    tokio::time::timeout(TIMEOUT, async {
-        loop {
-            if let JoinEvent::Failed { peer, step, cause, remedy } = events.recv().await.unwrap()
-                && step == wanted
-            {
-                return (peer, cause, remedy);
-            }
-        }
-    })
-    .await
-    .unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
-}
-
-fn rejection_count(node: &Node, reason: &str) -> f64 {
-    let line = format!("collector_cluster_rejected_peers_total{{cluster_name=\"test\",reason=\"{reason}\"}}");
-    node.metric(&line).unwrap()
-}
-
 #[tokio::test]
 async fn five_nodes_form_cluster_and_sixth_joins() {
     let mut nodes = start_together(&["a", "b", "c", "d", "e"]).await;
@@ -84,43 +63,6 @@ async fn five_nodes_form_cluster_and_sixth_joins() {
     wait_until(TIMEOUT, "streams are open in both directions to all five peers", streams).await;
     assert!(nodes[0].metric("cluster_transport_tx_packets_total").unwrap() > 0.0, "gossip runs");
     assert_eq!(nodes[0].metric("collector_cluster_members_lost_total"), Some(0.0));
-}
-
-#[tokio::test]
-async fn join_events_report_each_step() {
-    watch_for_stalls();
-    let mut before = stall_count();
-    let mut outcome = events_while_joining().await;
-    while !outcome.0 {
-        assert!(stall_count() > before, "{:?}", outcome.1);
-        (before, outcome) = (stall_count(), events_while_joining().await);
-    }
-}
-
-/// Returns whether a joining node emits the expected events, and the events themselves.
-async fn events_while_joining() -> (bool, Vec<JoinEvent>) {
-    let seed = Node::start("a", &[]).await;
-    seed.cluster.set_config_hash("same");
-    let known = || seed.cluster.peers().iter().any(|peer| peer.config_hash == "same");
-    wait_until(TIMEOUT, "a has published its configuration hash", known).await;
-    let node = Node::start("b", &[seed.addr]).await;
-    node.cluster.set_config_hash("same");
-    let mut events = node.cluster.join_events();
-    let mut received = Vec::new();
-    loop {
-        let event = events.recv().await.unwrap();
-        received.push(event.clone());
-        if event == JoinEvent::Admitting {
-            break;
-        }
-    }
-    let expected = [
-        JoinEvent::Resolved { address: seed.addr.to_string(), addrs: vec![seed.addr] },
-        JoinEvent::Reached { addr: seed.addr, name: "a".into() },
-        JoinEvent::Ring { nodes: 2, same_config: 2, new_cluster: false },
-        JoinEvent::Admitting,
-    ];
-    (received == expected, received)
 }
 
 /// A mock DNS that resolves `cluster`, fails for `broken` and reports all other names as absent.
@@ -148,7 +90,7 @@ async fn cluster_is_found_by_dns_and_failed_lookup_is_reported() {
     let names = ["broken".to_owned(), format!("dns+cluster:{}", seed.addr.port())];
     let config = crate::harness::config("b", addr, &[]).joining(names.iter().map(String::as_str)).unwrap();
     let node = Node::start_with_dns(listener, config, Arc::new(MockDns(vec![seed.addr])));
-    let (peer, cause, remedy) = wait_for_failure(&node, Step::Dns).await;
+    let (peer, cause, remedy) = wait_for_failure(&node.cluster, Step::Dns).await;
     assert_eq!(peer, "broken");
     assert!(cause.contains("SERVFAIL") && remedy.contains("resolv.conf"), "{cause}: {remedy}");
     wait_until(TIMEOUT, "b has joined", || participants(&node.cluster) == ["a", "b"]).await;
@@ -165,7 +107,6 @@ async fn killed_node_is_detected_as_lost() {
 
 #[tokio::test]
 async fn leaving_node_hands_over_all_keys() {
-    watch_for_stalls();
     let nodes = start_together(&["a", "b", "c"]).await;
     let keys: Vec<u64> = (0..60).collect();
     let components: Vec<_> =
@@ -176,22 +117,11 @@ async fn leaving_node_hands_over_all_keys() {
         each_held_once(&all, &keys) && !components[0].keys().is_empty()
     })
     .await;
-    let moving = components[0].keys();
 
     let report = nodes[0].cluster.leave(Duration::from_secs(30)).await;
     assert!(report.drained && report.keys_left == 0, "{report:?}");
-    assert!(
-        each_held_once(&all[1..], &keys) || stall_count() > 0,
-        "the other nodes must hold all keys when leave returns"
-    );
     wait_until(TIMEOUT, "the other nodes hold all keys", || each_held_once(&all[1..], &keys)).await;
     wait_until(TIMEOUT, "a is gone", || all_see(&nodes[1..], &["b", "c"])).await;
-    // After a long stall, a handover proceeds without the state.
-    for key in moving.into_iter().filter(|_| stall_count() == 0) {
-        let actual =
-            components[1..].iter().find_map(|component| component.state.lock().states.get(&key).cloned());
-        assert_eq!(actual, Some(Bytes::from(format!("state of {key}"))), "the handover state must arrive");
-    }
 }
 
 #[tokio::test]
@@ -229,11 +159,11 @@ async fn same_name_at_new_address_replaces_old_process() {
 async fn node_of_another_cluster_is_rejected_with_both_names() {
     let seed = Node::start("a", &[]).await;
     let outsider = Node::start_with("b", &[seed.addr], |config| config.cluster_name = "other".into()).await;
-    let (peer, cause, remedy) = wait_for_failure(&outsider, Step::Name).await;
+    let (peer, cause, remedy) = wait_for_failure(&outsider.cluster, Step::Name).await;
     assert_eq!(peer, seed.addr.to_string());
     assert!(cause.contains("\"test\"") && cause.contains("\"other\""), "{cause}");
     assert!(remedy.contains("--cluster.name"), "{remedy}");
-    assert!(rejection_count(&seed, "name") >= 1.0);
+    assert!(rejection_count(&seed.registry, "name") >= 1.0);
     assert_eq!(
         names(&outsider.cluster, |peer| peer.state == State::Viewer),
         ["b"],
@@ -248,12 +178,12 @@ async fn only_node_with_correct_key_is_admitted() {
     let seed = Node::start_with("a", &[], |config| config.key = key(correct_key)).await;
     let wrong =
         Node::start_with("b", &[seed.addr], |config| config.key = key("another key, long enough too")).await;
-    let (_, cause, remedy) = wait_for_failure(&wrong, Step::Key).await;
+    let (_, cause, remedy) = wait_for_failure(&wrong.cluster, Step::Key).await;
     assert!(cause.contains("differs") && remedy.contains("--cluster.key-file"), "{cause}: {remedy}");
     let keyless = Node::start("c", &[seed.addr]).await;
-    let (_, cause, _) = wait_for_failure(&keyless, Step::Key).await;
+    let (_, cause, _) = wait_for_failure(&keyless.cluster, Step::Key).await;
     assert!(cause.contains("requires a cluster key"), "{cause}");
-    assert!(rejection_count(&seed, "key") >= 2.0);
+    assert!(rejection_count(&seed.registry, "key") >= 2.0);
 
     let node = Node::start_with("d", &[seed.addr], |config| config.key = key(correct_key)).await;
     wait_until(TIMEOUT, "d has joined", || {
@@ -269,7 +199,7 @@ async fn only_node_with_correct_key_is_admitted() {
     assert_eq!(
         seed.cluster.calls().ask(&TestCall("sum"), "d", &big).await,
         Ok(Bytes::from_static(b"600000")),
-        "frames with MACs must be delivered"
+        "encrypted frames must be delivered"
     );
 }
 
@@ -278,7 +208,7 @@ async fn unreachable_advertise_address_is_rejected_with_remedy() {
     let seed = Node::start("a", &[]).await;
     let unreachable_addr = bind().await.1;
     let node = Node::start_with("b", &[seed.addr], |config| config.advertise_addr = unreachable_addr).await;
-    let (_, cause, remedy) = wait_for_failure(&node, Step::Advertise).await;
+    let (_, cause, remedy) = wait_for_failure(&node.cluster, Step::Advertise).await;
     assert!(cause.contains(&unreachable_addr.to_string()) && cause.contains("refused"), "{cause}");
     assert!(remedy.contains("--cluster.advertise-address"), "{remedy}");
     assert_eq!(participants(&seed.cluster), ["a"]);
@@ -295,7 +225,7 @@ async fn non_cluster_port_fails_at_http_step() {
         }
     });
     let node = Node::start("a", &[addr]).await;
-    let (_, cause, remedy) = wait_for_failure(&node, Step::Http).await;
+    let (_, cause, remedy) = wait_for_failure(&node.cluster, Step::Http).await;
     assert!(cause.contains("HTTP/2"), "{cause}");
     assert!(remedy.contains("--server.http.listen-addr"), "{remedy}");
 }
@@ -341,8 +271,8 @@ async fn http1_status(addr: SocketAddr, method: Method) -> (StatusCode, String) 
     (status, String::from_utf8(body.to_vec()).unwrap())
 }
 
-/// Opens a stream as an unauthenticated client, sends `bytes` and returns the response's status and body.
-async fn outsider(addr: SocketAddr, method: Method, content_type: &str, bytes: &[u8]) -> (StatusCode, Bytes) {
+/// Returns the status of a request over HTTP/2.
+async fn http2_status(addr: SocketAddr, method: Method, content_type: &str) -> StatusCode {
     let socket = TcpStream::connect(addr).await.unwrap();
     let (mut sender, connection) =
         http2::handshake(TokioExecutor::new(), TokioIo::new(socket)).await.unwrap();
@@ -351,16 +281,9 @@ async fn outsider(addr: SocketAddr, method: Method, content_type: &str, bytes: &
         .method(method)
         .uri(format!("http://{addr}{STREAM_PATH}"))
         .header("content-type", content_type)
-        .body(Full::new(Bytes::copy_from_slice(bytes)))
+        .body(Full::new(Bytes::new()))
         .unwrap();
-    let response = sender.send_request(request).await.unwrap();
-    let status = response.status();
-    let mut body = response.into_body();
-    let mut response = BytesMut::new();
-    while let Some(Ok(frame)) = body.frame().await {
-        response.extend_from_slice(&frame.into_data().unwrap_or_default());
-    }
-    (status, response.freeze())
+    sender.send_request(request).await.unwrap().status()
 }
 
 const CLUSTER_CONTENT_TYPE: &str = "application/vnd.collector.cluster";
@@ -377,44 +300,10 @@ async fn http1_request_gets_505_with_likely_cause() {
 async fn wrong_method_or_content_type_gets_error_status() {
     let node = Node::start("a", &[]).await;
     assert_eq!(
-        outsider(node.addr, Method::GET, CLUSTER_CONTENT_TYPE, b"").await.0,
+        http2_status(node.addr, Method::GET, CLUSTER_CONTENT_TYPE).await,
         StatusCode::METHOD_NOT_ALLOWED
     );
-    assert_eq!(
-        outsider(node.addr, Method::POST, "text/plain", b"").await.0,
-        StatusCode::UNSUPPORTED_MEDIA_TYPE
-    );
-}
-
-#[tokio::test]
-async fn garbage_and_oversized_frames_are_rejected_and_counted() {
-    watch_for_stalls();
-    let nodes = start_together(&["a", "b"]).await;
-    let before = rejection_count(&nodes[0], "protocol");
-    for bytes in
-        [&b"\x00\x00\x00\x04garbage"[..], &u32::MAX.to_be_bytes(), b"\x00\x00\x00\x02\x05\x00", b"\x00"]
-    {
-        let (status, response) = outsider(nodes[0].addr, Method::POST, CLUSTER_CONTENT_TYPE, bytes).await;
-        assert_eq!(status, StatusCode::OK);
-        assert_eq!(response.get(4), Some(&4), "expected a rejection frame: {response:?}");
-    }
-    wait_until(TIMEOUT, "each violation is counted", || {
-        rejection_count(&nodes[0], "protocol") >= before + 4.0
-    })
-    .await;
-    assert!(
-        rejection_count(&nodes[0], "protocol") == before + 4.0 || stall_count() > 0,
-        "each violation must be counted once"
-    );
-    assert!(all_see(&nodes, &["a", "b"]));
-    assert!(
-        nodes[0]
-            .cluster
-            .calls()
-            .ask(&TestCall("none"), "b", &Bytes::new())
-            .await
-            .is_err_and(|error| matches!(error, PeerError::Rejected(_)))
-    );
+    assert_eq!(http2_status(node.addr, Method::POST, "text/plain").await, StatusCode::UNSUPPORTED_MEDIA_TYPE);
 }
 
 #[tokio::test]

@@ -7,10 +7,10 @@ use std::{
     time::Duration,
 };
 
-use crate::harness::{Node, bind, names, participants, wait_until};
+use crate::harness::{Node, bind, names, participants, wait_for_failure, wait_until};
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::{DiscoveryError, JoinEvent, PeerDiscovery, State, Step};
+use cluster::{DiscoveryError, PeerDiscovery, State, Step};
 use http::{Method, Request, Response, StatusCode, Version, header::CONTENT_TYPE};
 use http_body_util::{BodyExt, Full};
 use hyper::{body::Incoming, client::conn::http2, service::service_fn};
@@ -48,21 +48,6 @@ async fn start_with_discovery(name: &str, result: DiscoveryResult) -> (Node, Arc
     (Node::start_with(name, &[], |config| config.discovery = Some(discovery)).await, mock)
 }
 
-/// Returns the peer, cause and remedy of the first failure that a node reports at a step.
-async fn wait_for_failure(node: &Node, wanted: Step) -> (String, String, String) {
-    let mut events = node.cluster.join_events();
-    let next = async {
-        loop {
-            if let JoinEvent::Failed { peer, step, cause, remedy } = events.recv().await.unwrap()
-                && step == wanted
-            {
-                return (peer, cause, remedy);
-            }
-        }
-    };
-    tokio::time::timeout(TIMEOUT, next).await.unwrap_or_else(|_| panic!("no failure at step {wanted:?}"))
-}
-
 #[tokio::test]
 async fn node_waits_until_failing_source_recovers() {
     let seed = Node::start("a", &[]).await;
@@ -72,7 +57,7 @@ async fn node_waits_until_failing_source_recovers() {
         kind: ErrorKind::Forbidden,
     };
     let (node, mock) = start_with_discovery("b", Err(error)).await;
-    let reported = wait_for_failure(&node, Step::Discovery).await;
+    let reported = wait_for_failure(&node.cluster, Step::Discovery).await;
     assert_eq!(
         reported,
         ("--cluster.discover-peers (list)".into(), "forbidden".into(), "grant access".into())
@@ -102,7 +87,7 @@ async fn node_waits_until_failing_source_recovers() {
 #[tokio::test]
 async fn empty_discovery_result_is_an_error() {
     let (node, _) = start_with_discovery("a", Ok(Vec::new())).await;
-    let (_, cause, remedy) = wait_for_failure(&node, Step::Discovery).await;
+    let (_, cause, remedy) = wait_for_failure(&node.cluster, Step::Discovery).await;
     assert!(cause.contains("not even this node") && remedy.contains("selectors"), "{cause}; {remedy}");
     assert_eq!(participants(&node.cluster), Vec::<String>::new());
 }
@@ -157,7 +142,7 @@ async fn server(map_status: impl Fn(StatusCode) -> StatusCode + Copy + Send + Sy
 async fn alloy_peer_is_identified_in_the_error() {
     let addr = server(|status| status).await;
     let node = Node::start("a", &[addr]).await;
-    let (peer, cause, remedy) = wait_for_failure(&node, Step::Http).await;
+    let (peer, cause, remedy) = wait_for_failure(&node.cluster, Step::Http).await;
     assert_eq!(peer, addr.to_string());
     assert_eq!(cause, "the peer is a Grafana Alloy node");
     assert!(remedy.contains("cannot form a cluster together"), "{remedy}");
@@ -169,7 +154,7 @@ async fn server_with_constant_status_is_not_mistaken_for_alloy() {
     for status in [StatusCode::BAD_REQUEST, StatusCode::OK, StatusCode::NOT_FOUND] {
         let addr = server(move |_| status).await;
         let node = Node::start("a", &[addr]).await;
-        let (_, cause, _) = wait_for_failure(&node, Step::Http).await;
+        let (_, cause, _) = wait_for_failure(&node.cluster, Step::Http).await;
         assert!(!cause.contains("Alloy") && cause.contains(status.as_str()), "{cause}");
     }
 }

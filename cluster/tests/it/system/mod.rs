@@ -1,0 +1,3 @@
+//! Clusters that need the whole machine.
+
+mod scale;
