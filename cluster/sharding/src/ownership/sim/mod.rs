@@ -12,6 +12,7 @@ mod network;
 mod node;
 mod run;
 mod script;
+mod system;
 mod tables;
 mod tests;
 mod verify;

@@ -7,19 +7,17 @@ use super::verify::Summary;
 use crate::quorum;
 
 /// The default number of seeds.
-const SEEDS: u64 = 600;
+pub(super) const SEEDS: u64 = 600;
 /// The default number of seeds for the `majority` policy.
 const MAJORITY_RUNS: u64 = 200;
 /// The default number of seeds with lagging nodes.
-const LAGGING_RUNS: u64 = 120;
-/// The full tier runs this many times the default seeds.
-const FULL_FACTOR: u64 = 5;
+pub(super) const LAGGING_RUNS: u64 = 120;
 
 fn run(seed: u64, mutant: Option<Mutant>, verbose: bool) -> Result<Summary, String> {
     run_with(seed, |script| Cluster::new(script, mutant, verbose))
 }
 
-fn run_with(seed: u64, cluster: impl FnOnce(Script) -> Cluster) -> Result<Summary, String> {
+pub(super) fn run_with(seed: u64, cluster: impl FnOnce(Script) -> Cluster) -> Result<Summary, String> {
     let mut cluster = cluster(Script::from_seed(seed));
     let class = cluster.script.class;
     if cluster.log.verbose {
@@ -36,7 +34,7 @@ fn env_number(variable: &str) -> Option<u64> {
 }
 
 /// Runs seeds on as many threads as there are cores; the outcome does not depend on their number.
-fn run_all(seeds: std::ops::Range<u64>) -> (Vec<Summary>, Vec<String>) {
+pub(super) fn run_all(seeds: std::ops::Range<u64>) -> (Vec<Summary>, Vec<String>) {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let outcomes: Vec<(u64, Result<Summary, String>)> = std::thread::scope(|scope| {
         let worker = |first| {
@@ -86,18 +84,6 @@ fn lagging_nodes_cause_no_missed_or_duplicate_scrape() {
         |script: Script| Cluster::new(script.with_lagging_nodes(), None, replayed.is_some());
 
     let failures: Vec<String> = seeds.filter_map(|seed| run_with(seed, lagging_cluster).err()).collect();
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
-}
-
-#[test]
-#[ignore = "slow; part of the full tier"]
-fn every_key_is_scraped_once_with_further_seeds() {
-    let (_, mut failures) = run_all(SEEDS..SEEDS * FULL_FACTOR);
-
-    let lagging_cluster = |script: Script| Cluster::new(script.with_lagging_nodes(), None, false);
-    let lagging_seeds = LAGGING_RUNS..LAGGING_RUNS * FULL_FACTOR;
-    failures.extend(lagging_seeds.filter_map(|seed| run_with(seed, lagging_cluster).err()));
-
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 

@@ -6,5 +6,6 @@
 
 mod cluster;
 mod script;
+mod system;
 mod tests;
 mod verify;

@@ -4,9 +4,7 @@ use super::cluster::Cluster;
 use super::script::{CLASSES, Class};
 
 /// The default number of seeds.
-const SEEDS: u64 = 12;
-/// The number of seeds in the full tier.
-const FULL_SEEDS: u64 = 48;
+pub(super) const SEEDS: u64 = 12;
 
 fn run(seed: u64, shares_by_mean: bool) -> Result<(), String> {
     let mut cluster = Cluster::new(seed, shares_by_mean);
@@ -18,7 +16,7 @@ fn env_number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok().map(|text| text.parse().expect(variable))
 }
 
-fn failures(seeds: std::ops::Range<u64>) -> Vec<String> {
+pub(super) fn failures(seeds: std::ops::Range<u64>) -> Vec<String> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     std::thread::scope(|scope| {
         let worker = |first| {
@@ -39,31 +37,11 @@ fn light_load_is_balanced_around_giants() {
 }
 
 #[test]
-#[ignore = "slow; part of the full tier"]
-fn light_load_is_balanced_with_further_seeds() {
-    assert_eq!(failures(SEEDS..FULL_SEEDS), [""; 0]);
-}
-
-#[test]
 fn simulation_detects_mean_based_shares() {
     for class in [Class::OneGiant, Class::SeveralGiants, Class::Thousands] {
         let classes = (0..30).zip(CLASSES.iter().cycle());
         let mut seeds = classes.filter(|(_, of_seed)| **of_seed == class).map(|(seed, _)| seed);
 
         assert!(seeds.any(|seed| run(seed, true).is_err()), "not detected in {class:?}");
-    }
-}
-
-/// Measures the time to plan a table and a forecast.
-/// `cargo test -p cluster measures_planning -- --ignored --nocapture`
-#[test]
-#[ignore = "benchmark: cargo test --release -p sharding measures_planning -- --ignored --nocapture"]
-fn measures_planning() {
-    for (nodes, keys) in [(5, 1_000), (5, 10_000), (5, 100_000), (50, 100_000), (150, 1_000_000)] {
-        let [first, next, forecast] = Cluster::benchmark(nodes, keys);
-        println!(
-            "{nodes} nodes, {keys} keys: {first:?} for the first table, {next:?} for a table without \
-             moves, {forecast:?} for a forecast"
-        );
     }
 }
