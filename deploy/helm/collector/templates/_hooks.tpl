@@ -9,11 +9,6 @@
 {{- end -}}
 {{- end -}}
 
-{{- /* Images before 2.0.0 lack `plan` and `ready`. */ -}}
-{{- define "collector.hasHookCommands" -}}
-{{- if not (regexMatch `^:v?1\.[0-3]\.` (include "collector.version" .)) }}true{{ end -}}
-{{- end -}}
-
 {{- /* Takes the root context and a suffix of at most 8 characters. */ -}}
 {{- define "collector.hookName" -}}
 {{- printf "%s-%s" (include "collector.fullname" (first .) | trunc 54 | trimSuffix "-") (last .) -}}

@@ -4,7 +4,7 @@ fails only if a remaining job would lose all its targets.
 */ -}}
 {{- include "collector.prepare" . -}}
 {{- $hasService := or .Values.service.enabled (include "collector.hasHeadlessService" .) -}}
-{{- if and (include "collector.validates" .) (include "collector.hasHookCommands" .) $hasService }}
+{{- if and (include "collector.validates" .) $hasService }}
 {{- $service := print (include "collector.fullname" .) (empty .Values.service.enabled | ternary "-cluster" "") }}
 {{- $failOn := empty .Values.validation.allowLostJobs | ternary "lost-job" "never" }}
 {{- $args := concat (list "plan" (include "collector.configPath" .) (print "--fail-on=" $failOn)) (include "collector.planFlags" . | fromJsonArray) }}

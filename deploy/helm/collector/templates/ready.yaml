@@ -4,7 +4,7 @@ stored it, so Helm would otherwise succeed before any of them has accepted it.
 */ -}}
 {{- include "collector.prepare" . -}}
 {{- $alloy := .Values.alloy -}}
-{{- if and .Values.validation.waitForReload $alloy.configMap.create (not $alloy.command) (include "collector.hasHookCommands" .) }}
+{{- if and .Values.validation.waitForReload $alloy.configMap.create (not $alloy.command) }}
 {{- $hook := dict "root" . "name" "ready" "configMap" "ready" "events" "post-upgrade,post-rollback" "weight" 0 "isClient" true }}
 {{- include "collector.hookConfigMap" $hook }}
 
