@@ -14,8 +14,8 @@ cargo xtask upgrade [COMMIT] [--binary PATH]
   --binary PATH  use this binary of the release instead of building it
 ";
 
-/// The previous release, 1.3.0. It is the only one that can share a cluster with this version.
-pub const PREVIOUS_RELEASE: &str = "dc99141f";
+/// The previous release, 2.0.0. It is the only one that can share a cluster with this version.
+pub const PREVIOUS_RELEASE: &str = "65211491";
 
 /// Runs the upgrade tests.
 ///
@@ -91,9 +91,9 @@ mod tests {
     #[test]
     fn arguments_select_the_binary() {
         assert_eq!(parse_line("").unwrap(), None);
-        assert_eq!(parse_line("dc99141f").unwrap(), None);
+        assert_eq!(parse_line("65211491").unwrap(), None);
 
-        for line in ["dc99141f --binary old", "--binary=old dc99141f7a53"] {
+        for line in ["65211491 --binary old", "--binary=old 652114916f12"] {
             assert_eq!(parse_line(line).unwrap(), Some(PathBuf::from("old")));
         }
     }
@@ -101,9 +101,9 @@ mod tests {
     #[test]
     fn invalid_arguments_are_rejected() {
         for (line, message) in [
-            ("7764f828", "`7764f828` is not the previous release"),
+            ("dc99141f", "`dc99141f` is not the previous release"),
             ("--binary", "--binary requires a path"),
-            ("dc99141f main", "unexpected argument `main`"),
+            ("65211491 main", "unexpected argument `main`"),
         ] {
             let error = parse_line(line).unwrap_err().to_string();
             assert!(error.starts_with(message), "{error}");
