@@ -16,9 +16,8 @@ sys.path.append(str(Path(__file__).resolve().parents[1]))
 
 from agents import Cluster, Service, collector_config, vmagent_config, wait_until
 from objects import Fleet
-from servers import ApiServer, Pods
+from servers import ApiServer, Pods, start_backend
 from support.process import executable, free_address, open_workspace
-from support.receiver import Receiver
 
 INTERVAL = 3600
 # Both agents apply changes at this period.
@@ -115,7 +114,7 @@ def main():
     with open_workspace(options.keep) as workspace:
         directory = workspace.directory
         fleet = Fleet(options.pods, Pods(directory).port)
-        write_url = Receiver(workspace.cleanup, discards=True).url
+        write_url = start_backend()
         if options.baseline:
             report("baseline", run_collector(options.baseline, directory / "baseline", fleet, write_url, options))
         report("collector", run_collector(options.collector, directory / "collector", fleet, write_url, options))

@@ -1,4 +1,4 @@
-"""Mocks of the Kubernetes API server and of the pods. They listen only on the loopback device."""
+"""Mocks of the Kubernetes API server, the pods and a backend. They listen only on the loopback device."""
 
 import bisect
 import collections
@@ -107,6 +107,27 @@ class ApiServer(http.server.ThreadingHTTPServer):
     def handle_error(self, *arguments):
         if not isinstance(sys.exc_info()[1], OSError):
             super().handle_error(*arguments)
+
+
+class BackendHandler(http.server.BaseHTTPRequestHandler):
+    """Accepts and discards every write."""
+
+    protocol_version = "HTTP/1.1"
+
+    def log_message(self, *_):
+        pass
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        self.send_response(204)
+        self.end_headers()
+
+
+def start_backend():
+    """Returns the backend's URL."""
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), BackendHandler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return f"http://127.0.0.1:{server.server_address[1]}"
 
 
 class Pods:

@@ -1,7 +1,6 @@
-"""Starts programs on loopback addresses, and reads their metrics and their resource usage on Linux."""
+"""Starts programs on loopback addresses, and reads their resource usage on Linux."""
 
 import argparse
-import http.client
 import os
 import re
 import resource
@@ -13,7 +12,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, contextmanager, suppress
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import NamedTuple
@@ -38,41 +37,12 @@ def free_address(host: str = "127.0.0.2") -> Address:
         return Address(host, listener.getsockname()[1])
 
 
-def fetch(address: Address, path: str, method: str = "GET") -> str:
-    """Returns the body of a response, and raises `OSError` unless its status is 200."""
-    with closing(http.client.HTTPConnection(*address, timeout=30)) as connection:
-        connection.request(method, path)
-        response = connection.getresponse()
-        body = response.read().decode()
-
-    if response.status != http.HTTPStatus.OK:
-        raise OSError(f"{method} {address}{path} returned {response.status}: {body}")
-    return body
-
-
-def metric_sum(page: str, name: str, label: str = "") -> float | None:
-    """Adds up the series of a metric whose labels match a pattern. Returns `None` if there are none."""
-    values = re.findall(rf"^{name}(?=[{{ ]).*{label}.* (\S+)$", page, re.MULTILINE)
-    return sum(map(float, values)) if values else None
-
-
-def sleep_until(moment: float) -> None:
-    """Returns at a Unix time, or at once if it has passed."""
-    time.sleep(max(0, moment - time.time()))
-
-
 def executable(name: str) -> Path:
     """Resolves an argument that is a file, or a program in `PATH`. Processes run in other directories."""
     path = shutil.which(os.path.abspath(name)) or shutil.which(name)
     if not path:
         raise argparse.ArgumentTypeError(f"{name} is not an executable file")
     return Path(path).resolve()
-
-
-def version(program: Path) -> str:
-    """Returns the first line that `--version` prints."""
-    output = subprocess.run([program, "--version"], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=True)
-    return output.stdout.partition("\n")[0]
 
 
 def raise_file_limit() -> None:
@@ -132,16 +102,6 @@ class Process:
 
         raise self.failure("did not become ready")
 
-    def terminate(self, grace_seconds: float) -> None:
-        """Sends SIGTERM, and fails unless the process exits successfully within the grace period."""
-        self.send(signal.SIGTERM)
-        deadline = time.time() + grace_seconds
-        while self.exit_status() is None and time.time() < deadline:
-            time.sleep(0.1)
-
-        if self.exit_status() != 0:
-            raise self.failure(f"did not stop cleanly (status {self.exit_status()})")
-
     def cpu_seconds(self) -> float:
         """Returns the user and system time, from the clock of clock_getcpuclockid(3). /proc counts in steps of 10 ms."""
         return time.clock_gettime(~self.pid << 3 | 2)
@@ -149,17 +109,6 @@ class Process:
     def memory_mib(self, field: str) -> float:
         """Returns a field of the process's status, which is 0 after the exit."""
         return memory_mib(self.pid, field)
-
-    def sleeps_by_thread(self) -> dict[str, int]:
-        """Returns the voluntary context switches of each thread. Each of them precedes a wake-up."""
-        counts = {}
-        for thread in Path(f"/proc/{self.pid}/task").iterdir():
-            # The thread may have ended.
-            with suppress(OSError):
-                if found := re.search(r"^voluntary_ctxt_switches:\s+(\d+)", (thread / "status").read_text(), re.MULTILINE):
-                    counts[thread.name] = int(found[1])
-
-        return counts
 
 
 def record_profiles(processes: Mapping[str, Process], directory: Path) -> None:
