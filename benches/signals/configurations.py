@@ -92,6 +92,19 @@ def _gateway(node: Node) -> str:
     return _chain(signal, [_receiver(node), *processors, BATCH, _exporter(node)])
 
 
+def _sampling(node: Node) -> str:
+    """The span metrics go to the backend of the spans, which does not count them as items."""
+    receiver, body = _receiver(node)
+    outputs = "output { traces = [otelcol.processor.tail_sampling.c.input, otelcol.connector.spanmetrics.c.input] }"
+    metrics = block("histogram", {}, "explicit { }"), "output { metrics = [otelcol.exporter.otlp.c.input] }"
+    sampler = 'decision_wait = "5s"\nnum_traces = 1000000\n' + block("policy", {"name": "all", "type": "always_sample"})
+    return (
+        block(f'otelcol.{receiver} "c"', {}, body, outputs)
+        + block('otelcol.connector.spanmetrics "c"', {}, *metrics)
+        + _chain("traces", [("processor.tail_sampling", sampler), BATCH, _exporter(node)])
+    )
+
+
 def _metrics(node: Node) -> str:
     forward = "forward_to = [prometheus.remote_write.out.receiver]"
     write = block('prometheus.remote_write "out"', {}, block("endpoint", {"url": f"{node.backend_url}/write"}))
@@ -110,6 +123,6 @@ def configuration(node: Node) -> str:
         case Kind.FILES:
             return _filelog(node) if node.row.processing is Processing.FILELOG else _loki(node)
         case Kind.TRACES | Kind.LOGS:
-            return _gateway(node)
+            return _sampling(node) if node.row.processing is Processing.SAMPLING else _gateway(node)
         case Kind.METRICS | Kind.RELAY:
             return _metrics(node)

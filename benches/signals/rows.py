@@ -23,6 +23,7 @@ class Processing(Enum):
     FILELOG = auto()
     EDIT = auto()
     TYPICAL = auto()
+    SAMPLING = auto()
 
 
 @dataclass(frozen=True)
@@ -85,6 +86,12 @@ def _gateway(kind: Kind) -> Iterator[Row]:
     yield full("-typical", "Also memory_limiter, k8sattributes, filter and transform; the peers only edit", Processing.TYPICAL)
 
 
+def _sampling() -> Row:
+    about = "traces-grpc-512 with span metrics and a tail sampler that keeps all; nodes forward spans"
+    load = {"Senders": 40, "Resources": 1, "Items": 512}
+    return Row("sampling", about, Kind.TRACES, (), load, 30, is_grpc=True, processing=Processing.SAMPLING)
+
+
 def _metrics() -> Iterator[Row]:
     for name, about, kind, load, rate in [
         ("relay", "Remote write of 100,000 series from one shard", Kind.RELAY, {"Senders": 100, "Items": 1000, "Shards": 1}, 25),
@@ -94,4 +101,4 @@ def _metrics() -> Iterator[Row]:
         yield Row(f"metrics-{name}", about, kind, ("vmagent",), load, rate, warm_up_seconds=20)
 
 
-ROWS = [*_pods(), *_gateway(Kind.TRACES), *_gateway(Kind.LOGS), *_metrics()]
+ROWS = [*_pods(), *_gateway(Kind.TRACES), *_gateway(Kind.LOGS), _sampling(), *_metrics()]
