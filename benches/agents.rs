@@ -4,5 +4,5 @@
 mod loadtest;
 
 fn main() -> std::process::ExitCode {
-    loadtest::run("compare")
+    loadtest::run("agents")
 }

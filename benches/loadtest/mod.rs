@@ -1,14 +1,14 @@
-//! Runs a measurement of the crate `benchmarks` on the collector that was built for this benchmark, or on
+//! Runs a benchmark of the crate `benchmarks` on the collector that was built for this benchmark, or on
 //! the one that `--collector` names.
 
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
-/// Runs the binary `measurement` with the arguments after `--`.
-pub fn run(measurement: &str) -> ExitCode {
+/// Runs the subcommand `benchmark` with the arguments after `--`.
+pub fn run(benchmark: &str) -> ExitCode {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")));
-    command.args(["run", "--quiet", "--release", "--package", "benchmarks", "--bin", measurement, "--"]);
+    command.args(["run", "--quiet", "--release", "--package", "benchmarks", "--", benchmark]);
     if std::env::args_os().all(|argument| argument != "--collector") {
         command.arg("--collector").arg(env!("CARGO_BIN_EXE_collector"));
     }

@@ -21,8 +21,6 @@ pub struct Pipeline {
     pub clustering: bool,
     /// The value of `batch_send_deadline`. `None` keeps the default.
     pub batch_deadline: Option<Duration>,
-    /// The number of endpoints. All of them point to the same receiver.
-    pub endpoints: usize,
     /// The number of metric relabel rules. All are evaluated, but they change few labels.
     pub relabel_rules: usize,
     /// Additional receivers of the scrape component.
@@ -43,7 +41,6 @@ impl Pipeline {
             job: "probe".to_owned(),
             clustering: true,
             batch_deadline: None,
-            endpoints: 1,
             relabel_rules: 0,
             extra_receivers: Vec::new(),
             extra_blocks: String::new(),
@@ -95,17 +92,11 @@ impl fmt::Display for Pipeline {
         writeln!(f, "}}")?;
         self.relabel(f)?;
         writeln!(f, "\nprometheus.remote_write \"probe\" {{")?;
-        for number in 1..=self.endpoints {
-            writeln!(f, "\tendpoint {{\n\t\turl = {:?}", self.write_url)?;
-            if number > 1 {
-                writeln!(f, "\t\tname = \"probe-{number}\"")?;
-            }
-            if let Some(deadline) = self.batch_deadline {
-                writeln!(f, "\n\t\tqueue_config {{\n\t\t\tbatch_send_deadline = {}\n\t\t}}", ms(deadline))?;
-            }
-            writeln!(f, "\t}}")?;
+        writeln!(f, "\tendpoint {{\n\t\turl = {:?}", self.write_url)?;
+        if let Some(deadline) = self.batch_deadline {
+            writeln!(f, "\n\t\tqueue_config {{\n\t\t\tbatch_send_deadline = {}\n\t\t}}", ms(deadline))?;
         }
-        writeln!(f, "}}")?;
+        writeln!(f, "\t}}\n}}")?;
         if self.extra_blocks.is_empty() { Ok(()) } else { writeln!(f, "\n{}", self.extra_blocks) }
     }
 }
@@ -150,20 +141,9 @@ prometheus.remote_write "probe" {
 }
 "#;
         assert_eq!(pipeline.to_string(), expected);
-        let with_three_endpoints =
-            Pipeline { endpoints: 3, relabel_rules: 8, ..pipeline.clone() }.to_string();
-        assert_eq!(
-            (
-                with_three_endpoints.matches("endpoint {").count(),
-                with_three_endpoints.matches("rule {").count()
-            ),
-            (3, 8),
-            "{with_three_endpoints}"
-        );
-        assert!(
-            with_three_endpoints.contains("forward_to      = [prometheus.relabel.probe.receiver]"),
-            "{with_three_endpoints}"
-        );
+        let with_rules = Pipeline { relabel_rules: 8, ..pipeline.clone() }.to_string();
+        assert_eq!(with_rules.matches("rule {").count(), 8, "{with_rules}");
+        assert!(with_rules.contains("forward_to      = [prometheus.relabel.probe.receiver]"), "{with_rules}");
         let standalone = Pipeline {
             clustering: false,
             batch_deadline: None,

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use loadtest::targets::{TargetOptions, Targets};
 
-use crate::compare::{CompareError, CompareOptions, system_error};
-use crate::kubernetes::{KubernetesTargets, SeriesCounts};
+use super::compare::{CompareError, CompareOptions, system_error};
+use super::kubernetes::{KubernetesTargets, SeriesCounts};
 
 pub(crate) enum ScrapeTargets {
     Synthetic(Targets),

@@ -1,24 +1,30 @@
 //! Compares agents under the same scrape load: `cargo bench --bench agents`. Prints a Markdown table per
 //! workload, with progress on standard error. Exits with 1 if an agent fails or falls behind.
 
-mod floor;
+mod agent;
+mod compare;
+pub mod floor;
+mod kubernetes;
+mod report;
+mod scrape_targets;
+mod workload;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 use std::time::Duration;
 
-use benchmarks::{
-    Agent, CompareOptions, Compression, Measurement, ReportOptions, ScrapeRun, Workload, measure_scraping,
-    until_interrupted,
-};
-use clap::Parser;
+use clap::Args;
 use futures_util::future::join_all;
 use loadtest::clock::parse_duration;
 use loadtest::load::Load;
 
+use agent::{Agent, Compression};
+use compare::{CompareOptions, Measurement, measure_scraping};
+use report::ReportOptions;
+use workload::{ScrapeRun, Workload};
+
 /// Measures the collector and each agent whose path is given, with identical targets.
-#[derive(Debug, Parser)]
-struct Options {
+#[derive(Debug, Args)]
+pub struct Options {
     /// The collector's binary.
     #[arg(long)]
     collector: PathBuf,
@@ -63,23 +69,8 @@ struct Options {
     report: ReportOptions,
 }
 
-fn main() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match arguments.split_first() {
-        Some((first, rest)) if first == floor::ARGUMENT => {
-            floor::run(rest).unwrap_or_else(|error| eprintln!("floor: {error}"));
-            ExitCode::FAILURE
-        }
-        _ => measure(),
-    }
-}
-
-#[tokio::main]
-async fn measure() -> ExitCode {
-    until_interrupted("compare", run(&Options::parse())).await
-}
-
-async fn run(options: &Options) -> Result<(), String> {
+/// Runs the workloads one after the other.
+pub async fn run(options: &Options) -> Result<(), String> {
     let mut problems = Vec::new();
     for &workload in &options.workload {
         let agents = agents(options, workload)?;

@@ -17,11 +17,9 @@ use super::kubernetes::{Behavior, Kind, SeriesCounts};
 use super::scrape_targets::ScrapeTargets;
 
 /// The timeout for an agent to become ready.
-pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(60);
-/// The timeout for an agent to exit.
-pub(super) const STOP_TIMEOUT: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of samples that an agent adds to each scrape, such as `up`.
-pub(super) const REPORT_SAMPLES: u64 = 5;
+const REPORT_SAMPLES: u64 = 5;
 
 /// The load and timing of a comparison.
 #[derive(Clone, Debug)]
@@ -42,14 +40,10 @@ pub struct CompareOptions {
     pub target_churn: f64,
     /// See [`Job::compression`].
     pub compression: Compression,
-    /// See [`Job::endpoints`].
-    pub endpoints: usize,
-    /// See [`Job::relabel_rules`].
-    pub relabel_rules: usize,
 }
 
 impl CompareOptions {
-    /// One endpoint, no relabeling.
+    /// Synthetic targets without churn.
     #[must_use]
     pub fn new(targets: TargetOptions, interval: Duration, warmup: Duration, measure: Duration) -> Self {
         Self {
@@ -61,8 +55,6 @@ impl CompareOptions {
             measure,
             target_churn: 0.0,
             compression: Compression::default(),
-            endpoints: 1,
-            relabel_rules: 0,
         }
     }
 
@@ -166,7 +158,7 @@ pub(super) fn system_error(operation: &str, source: std::io::Error) -> CompareEr
     CompareError::System { operation: operation.to_owned(), source }
 }
 
-pub(super) async fn start(
+async fn start(
     agent: &Agent,
     dir: PathBuf,
     sd_url: String,
@@ -186,8 +178,6 @@ pub(super) async fn start(
         write_url: receiver.url(),
         interval: options.interval,
         compression: options.compression,
-        endpoints: options.endpoints,
-        relabel_rules: options.relabel_rules,
     };
     std::fs::write(&job.config, (agent.config)(&job))
         .map_err(|source| system_error("failed to write the agent's configuration", source))?;
@@ -232,7 +222,7 @@ async fn observe(
 }
 
 /// Reads the resource usage of a process. If it has exited, the error includes the end of its log.
-pub(super) fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
+fn stats(process: &Process) -> Result<ProcessStats, CompareError> {
     ProcessStats::read(process.pid()).map_err(|source| match process.exit_status() {
         Some(status) => ProcessError::Exited {
             name: process.name().to_owned(),
@@ -273,7 +263,7 @@ impl Counters {
         let scrapes = self.served - before.served;
         let targets = self.targets;
         let rounds = seconds / options.interval.as_secs_f64();
-        let samples_per_round = (self.series.kept + REPORT_SAMPLES * targets) * options.endpoints as u64;
+        let samples_per_round = self.series.kept + REPORT_SAMPLES * targets;
         let cpu_seconds = self.stats.cpu_seconds - before.stats.cpu_seconds;
         let ratio = |value: f64, count: u64| if count == 0 { f64::NAN } else { value / count as f64 };
         Measurement {

@@ -6,21 +6,18 @@ mod impact;
 mod transfer;
 
 use std::path::PathBuf;
-use std::process::ExitCode;
 
-use benchmarks::until_interrupted;
-use clap::{Parser, ValueEnum as _};
+use clap::{Args, ValueEnum as _};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, stream};
 
+use crate::Error;
 use events::Event;
-
-type Error = Box<dyn std::error::Error>;
 
 /// Runs clusters through restarts, crashes and stalls, and reports the missing scrapes and the highest age of
 /// a target's newest stored sample.
-#[derive(Debug, Parser)]
-struct Options {
+#[derive(Debug, Args)]
+pub struct Options {
     /// The collector's binary.
     #[arg(long)]
     collector: PathBuf,
@@ -38,13 +35,8 @@ struct Options {
     transfer: Option<u32>,
 }
 
-#[tokio::main]
-async fn main() -> ExitCode {
-    let options = Options::parse();
-    until_interrupted("failover", async { run(&options).await.map_err(|error| error.to_string()) }).await
-}
-
-async fn run(options: &Options) -> Result<(), Error> {
+/// Measures the selected events, or a transfer.
+pub async fn run(options: &Options) -> Result<(), Error> {
     let mut binaries = Vec::new();
     for path in [&options.collector].into_iter().chain(&options.alloy) {
         binaries.push(path.canonicalize().map_err(|error| format!("{}: {error}", path.display()))?);

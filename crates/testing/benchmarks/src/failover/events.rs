@@ -12,8 +12,8 @@ use loadtest::targets::{TargetOptions, Targets};
 use rig::chaos::Backend;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::impact::Impact;
 use crate::Error;
-use crate::impact::Impact;
 
 const TARGETS: usize = 60;
 const INTERVAL: Duration = Duration::from_secs(2);

@@ -6,10 +6,11 @@ use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::time::{Duration, Instant};
 
-use benchmarks::Agent;
 use http::Uri;
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
+
+use super::agent::Agent;
 
 /// The first argument that makes this program run as the baseline.
 pub const ARGUMENT: &str = "as-floor";

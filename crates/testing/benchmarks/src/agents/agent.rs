@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use loadtest::alloy::Pipeline;
 
-use crate::kubernetes::{Kind, alloy_job, prometheus_job};
+use super::kubernetes::{Kind, alloy_job, prometheus_job};
 
 /// The discovery refresh interval of all agents.
 const DISCOVERY_REFRESH: Duration = Duration::from_secs(5);
@@ -41,10 +41,6 @@ pub struct Job {
     pub compression: Compression,
     /// How often each target is scraped.
     pub interval: Duration,
-    /// The number of remote write endpoints. Applies only to agents with an Alloy configuration.
-    pub endpoints: usize,
-    /// The number of metric relabel rules. Applies only to agents with an Alloy configuration.
-    pub relabel_rules: usize,
 }
 
 /// One agent: a program, its configuration and its arguments for a job.
@@ -178,8 +174,6 @@ fn alloy_config(job: &Job) -> String {
 
     let pipeline = Pipeline {
         refresh: DISCOVERY_REFRESH,
-        endpoints: job.endpoints,
-        relabel_rules: job.relabel_rules,
         ..Pipeline::new(job.sd_url.clone(), job.write_url.clone(), job.interval)
     };
     pipeline.to_string()
