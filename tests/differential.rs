@@ -10,7 +10,7 @@ use std::sync::Arc;
 use compat::replay::{Replay, Verdict};
 use compat::{CaseFile, Filter, page};
 use libtest_mimic::{Arguments, Failed, Trial};
-use testkit::outcome::{known_failure, missing_prerequisite};
+use testkit::outcome::missing_prerequisite;
 
 /// Cases share the machine with other tests, so they wait this much longer for missing output.
 const TIMEOUT_FACTOR: u32 = 5;
@@ -56,7 +56,6 @@ fn replay(file: &CaseFile, name: &str) -> Result<(), Failed> {
 
     match runtime.block_on(replay.test(file, name)).map_err(|error| format!("{error:#}"))? {
         Verdict::Passed => {}
-        Verdict::OpenDifference(summary) => known_failure(format!("differs from Alloy: {summary}")),
         Verdict::ServerUnavailable(reason) => missing_prerequisite(reason),
         Verdict::Failed(description) => return Err(description.into()),
     }

@@ -26,9 +26,6 @@ struct Document {
 pub struct KnownDifference {
     pub summary: String,
     pub reason: String,
-    /// Whether this is a fault that is not fixed yet, and not a deliberate difference.
-    #[serde(default)]
-    pub open: bool,
     /// Patterns of the names of the cases in the same file that show the difference.
     #[serde(default)]
     pub cases: Vec<String>,
@@ -39,15 +36,6 @@ impl KnownDifference {
         let matches =
             |pattern: &String| Regex::new(&format!("^(?:{pattern})$")).is_ok_and(|it| it.is_match(name));
         self.cases.iter().any(matches)
-    }
-
-    pub fn is_open_without_case(&self) -> bool {
-        self.open && self.cases.is_empty()
-    }
-
-    /// Returns the summary on one line.
-    pub fn test_name(&self) -> String {
-        self.summary.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 }
 
@@ -138,15 +126,13 @@ impl CaseFile {
         &self.id
     }
 
-    /// Returns the name of each case and recorded variation, and the summary of each open difference that no
-    /// case shows. Each of them is one test.
+    /// Returns the name of each case and recorded variation. Each of them is one test.
     #[must_use]
     pub fn test_names(&self) -> Vec<String> {
         let cases = self.cases.iter().map(|case| case.name.clone());
         let variations = self.recordings.iter().filter(|recording| recording.variation.is_some());
-        let faults = self.differences.iter().filter(|difference| difference.is_open_without_case());
 
-        cases.chain(variations.map(Recording::name)).chain(faults.map(KnownDifference::test_name)).collect()
+        cases.chain(variations.map(Recording::name)).collect()
     }
 
     pub(crate) fn area(&self) -> &str {

@@ -100,7 +100,7 @@ fn report(verdicts: &[(String, Verdict)]) -> ExitCode {
     for (name, verdict) in verdicts {
         match verdict {
             Verdict::Passed => {}
-            Verdict::OpenDifference(reason) | Verdict::ServerUnavailable(reason) => {
+            Verdict::ServerUnavailable(reason) => {
                 skipped += 1;
                 println!("skipped {name}: {reason}");
             }

@@ -42,7 +42,7 @@ impl Agreement {
 /// Fails if an accepted difference has no explanation, or an explanation refers only to cases that agree.
 pub fn render(files: &[CaseFile]) -> Result<String> {
     let mut areas: BTreeMap<&str, [Agreement; 3]> = BTreeMap::new();
-    let mut explanations: BTreeMap<&str, BTreeMap<(bool, &str), &str>> = BTreeMap::new();
+    let mut explanations: BTreeMap<&str, BTreeMap<&str, &str>> = BTreeMap::new();
     let (mut total, mut references) = ([Agreement::default(); 3], BTreeSet::new());
     for file in files {
         for recording in &file.recordings {
@@ -75,10 +75,7 @@ pub fn render(files: &[CaseFile]) -> Result<String> {
                 file.id,
                 difference.summary
             );
-            explanations
-                .entry(file.area())
-                .or_default()
-                .insert((difference.open, &difference.summary), &difference.reason);
+            explanations.entry(file.area()).or_default().insert(&difference.summary, &difference.reason);
         }
     }
     let mut page = format!("{INTRODUCTION}\nReferences: {}.\n\n", Vec::from_iter(references).join(", "));
@@ -93,10 +90,9 @@ pub fn render(files: &[CaseFile]) -> Result<String> {
     }
     for (area, differences) in explanations {
         writeln!(page, "\n## {}\n\n| Difference | Reason |\n|---|---|", title(area))?;
-        for ((is_open, summary), reason) in differences {
-            let status = if is_open { "**Not fixed yet.** " } else { "" };
+        for (summary, reason) in differences {
             let cell = |text: &str| text.trim().replace('\n', " ").replace('|', "\\|");
-            writeln!(page, "| {} | {status}{} |", cell(summary), cell(reason))?;
+            writeln!(page, "| {} | {} |", cell(summary), cell(reason))?;
         }
     }
     Ok(page)

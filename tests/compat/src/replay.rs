@@ -31,8 +31,6 @@ pub struct Replay<'a> {
 pub enum Verdict {
     /// The output equals the reference's, or differs deliberately.
     Passed,
-    /// The output shows a fault that is listed with `open: true`. The text describes it.
-    OpenDifference(String),
     /// The case needs a server that cannot be installed. The text gives the reason.
     ServerUnavailable(String),
     /// The text describes the unexpected output.
@@ -45,11 +43,6 @@ impl Replay<'_> {
     /// # Errors
     /// Fails if the case cannot run. Unexpected output is a verdict.
     pub async fn test(&self, file: &CaseFile, name: &str) -> Result<Verdict> {
-        let mut faults = file.differences.iter().filter(|difference| difference.is_open_without_case());
-        if faults.any(|difference| difference.test_name() == name) {
-            return Ok(Verdict::OpenDifference("no case shows it".to_owned()));
-        }
-
         let Some(recording) = current_recording(file, name) else {
             let remedy = "record it with `cargo xtask compat --alloy PATH`";
             return Ok(Verdict::Failed(format!("the case is new or has changed; {remedy}")));
@@ -136,10 +129,11 @@ impl Replay<'_> {
         }
 
         let time_zone = if is_written && !depends_on_zone { OTHER_ZONE } else { RECORDING_ZONE };
-        Ok(match verdict(file, recording, &self.output(file, recording, time_zone).await?) {
-            Verdict::Failed(description) => Verdict::Failed(format!("with TZ={time_zone}: {description}")),
-            verdict => verdict,
-        })
+        let output = self.output(file, recording, time_zone).await?;
+        if output.records != *recording.expected() {
+            return Ok(Verdict::Failed(format!("with TZ={time_zone}: {}", describe(recording, &output))));
+        }
+        Ok(Verdict::Passed)
     }
 
     async fn output(&self, file: &CaseFile, recording: &Recording, time_zone: &str) -> Result<Output> {
@@ -164,19 +158,6 @@ fn current_recording<'a>(file: &'a CaseFile, name: &str) -> Option<&'a Recording
     (case.hash() == recording.input).then_some(recording)
 }
 
-fn verdict(file: &CaseFile, recording: &Recording, output: &Output) -> Verdict {
-    if output.records != *recording.expected() {
-        return Verdict::Failed(describe(recording, output));
-    }
-
-    let name = recording.name();
-    let fault = file.differences.iter().find(|difference| difference.open && difference.covers(&name));
-    match fault {
-        Some(fault) if recording.accepted.is_some() => Verdict::OpenDifference(fault.test_name()),
-        _ => Verdict::Passed,
-    }
-}
-
 fn describe(recording: &Recording, output: &Output) -> String {
     let expected: &Counts = recording.expected();
     let baseline = if recording.accepted.is_some() { " (\"Alloy\" is the accepted output here)" } else { "" };
@@ -189,49 +170,4 @@ fn describe(recording: &Recording, output: &Output) -> String {
     let differences = Report::new(expected, &output.records, EXAMPLES).differences;
     let differences: String = differences.iter().map(ToString::to_string).collect();
     format!("unexpected output{baseline}\n{differences}{}\n", log.join("\n"))
-}
-
-#[cfg(test)]
-mod tests {
-    use compare::Record;
-
-    use super::*;
-    use crate::file::KnownDifference;
-
-    fn records(name: &str) -> Counts {
-        [(Record::new("span", name), 1)].into()
-    }
-
-    /// Returns the verdict on a case whose reference sends "alloy" and whose accepted output is "ours".
-    fn verdict_on(output: &str, open: bool) -> Verdict {
-        let difference = KnownDifference {
-            summary: "It differs.".to_owned(),
-            reason: String::new(),
-            open,
-            cases: vec!["case".to_owned()],
-        };
-        let file = CaseFile {
-            depend_on_time_zone: Vec::new(),
-            id: "area/file".to_owned(),
-            root: "".into(),
-            cases: Vec::new(),
-            differences: vec![difference],
-            recordings: Vec::new(),
-        };
-        let recording = Recording {
-            case: "case".to_owned(),
-            output: records("alloy"),
-            accepted: Some(records("ours")),
-            ..Recording::default()
-        };
-
-        verdict(&file, &recording, &Output { records: records(output), log: String::new() })
-    }
-
-    #[test]
-    fn only_a_deliberate_difference_passes() {
-        assert_eq!(verdict_on("ours", false), Verdict::Passed);
-        assert_eq!(verdict_on("ours", true), Verdict::OpenDifference("It differs.".to_owned()));
-        assert!(matches!(verdict_on("other", true), Verdict::Failed(_)));
-    }
 }

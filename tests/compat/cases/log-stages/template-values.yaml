@@ -307,7 +307,6 @@ cases:
 differences:
   - summary: "`typeOf` yields `int` and `[]interface {}` where Alloy yields `int64` and `[]string`. `duration 95` yields `1m35s`, and `0s` in Alloy."
     reason: Template values do not carry Go types.
-    open: true
     cases: [go-types]
   - summary: Template functions accept arguments of another type, as in `upper 1`, `trunc "2"` and `slice` of a string. In Alloy, the template fails.
     reason: The template yields the intended value.

@@ -1,10 +1,6 @@
 # Differences that no case shows.
 differences:
   # Configuration and modules
-  - summary: "The hash of a `foreach` item that is or contains a discovery target or a secret differs from Alloy's, and can differ for strings with
-      non-printable characters."
-    reason: "Alloy hashes Go's internal representation. Set `id` to get the same component IDs."
-    open: true
   - summary: "`import.git` omits symbolic links that leave the repository, rejects local submodules of a remote repository, does not follow redirects
       from `https` to `http`, and sends HTTP credentials only to the configured host."
     reason: "These rules prevent the disclosure of local files and credentials."
@@ -23,9 +19,6 @@ differences:
   # AWS credentials
   - summary: "The standard error of an AWS `credential_process` is discarded. Alloy forwards it to its own standard error."
     reason: "It can contain secrets."
-  - summary: "AWS profiles are rejected if they use `login_session`."
-    reason: "This source is not implemented. Use SSO or `credential_process`."
-    open: true
   # Databases and Kafka
   - summary: "A MongoDB arbiter that rejects the credentials is up, and the error is reported. Alloy reports it as down."
     reason: "Users are not replicated to arbiters, so a healthy arbiter can reject valid credentials."
@@ -33,23 +26,6 @@ differences:
     reason: "It is based on MD5, and MongoDB 4.0 removed it."
   - summary: "In a MongoDB URI, `tls=false` disables TLS regardless of its position. In Alloy, a later certificate option enables TLS again."
     reason: "The result does not depend on the order of options. The health message reports the unused TLS options."
-  - summary: "The MongoDB mechanisms `GSSAPI` and `MONGODB-OIDC` are errors at load time."
-    reason: "They are not implemented. `GSSAPI` needs a C library."
-    open: true
-  - summary: "The MongoDB URI options `loadBalanced` and `tlsCertificateKeyFilePassword` have no effect and are reported in the health message.
-      `replicaSet`, `readPreference` and tuning options are ignored."
-    reason: "The MongoDB client does not implement them."
-    open: true
-  - summary: "In a sharded cluster, the `mongodb_pbm_*` metrics come only from `mongos` and the config servers, and `mongodb_pbm_agent_status`
-      omits members that never had an agent."
-    reason: "The exporter does not connect to other members of the cluster."
-    open: true
-  - summary: "`prometheus.exporter.mysql` cannot log in with the deprecated `sha256_password` plugin."
-    reason: "The driver lacks the plugin. Use another one for the exporter's user."
-    open: true
-  - summary: "`prometheus.exporter.kafka` rejects the SASL mechanism `gssapi`. Alloy supports it."
-    reason: "The Kafka client would need Cyrus SASL, MIT Kerberos and the program `kinit`. Use `scram-sha512`."
-    open: true
   # Probes
   - summary: "A probe of a server that offers only TLS 1.0 or 1.1 fails, as with CBC ciphers, and a `max_version` below `TLS12` is an error."
     reason: "These versions and ciphers are obsolete, and the TLS library does not implement them."
@@ -58,35 +34,19 @@ differences:
     reason: "A redirect cannot disclose credentials."
   - summary: "After a redirect, the `Referer` of a probe contains the host name of the previous request. In Alloy, it contains the IP address."
     reason: "Browsers send the host name."
-  - summary: "A probe rejects cookies for a top-level domain, but does not consult the public suffix list."
-    reason: "The list is not included. Cookies last for one probe."
-    open: true
   - summary: "A port in the `Host` header of a probe is not part of the TLS server name."
     reason: "A server name cannot contain a port."
   - summary: "`ip_protocol_fallback` also defaults to `true` in a `grpc` probe module without a `grpc` section."
     reason: "The default does not depend on the presence of the section."
-  - summary: "In DNS probes, the text of APL, CERT, HIP, IPSECKEY, LOC, NSEC3 and long SMIMEA records, and of obsolete or unassigned types,
-      can differ from Alloy's."
-    reason: "Their zone file format is not implemented. Only the regular expressions of `validate_*_rrs` are affected."
-    open: true
-  - summary: "The help texts of probe metrics are worded differently."
-    reason: "The upstream texts are not copied. Names, types and values are not affected."
-    open: true
   # OpenTelemetry
   - summary: "`otelcol` components never negotiate TLS 1.0, TLS 1.1 or CBC suites. A `cipher_suites` list without a supported suite requires TLS
       1.3."
     reason: "These versions and ciphers are obsolete."
-  - summary: "The curves P521 and X25519MLKEM768 are never negotiated, and a `curve_preferences` list with only these is rejected."
-    reason: "ring, the TLS provider, lacks them."
-    open: true
   - summary: "`include_system_ca_certs_pool` in `otelcol` receivers has no effect and is reported as unsupported."
     reason: "Client certificates are verified only against `client_ca_file`, which is stricter."
   - summary: "`queue_size` in `sending_queue` has no default, and sizes in requests and bytes are estimated from the average request. Data that
       reaches a full queue because another exporter has capacity is kept up to the disk limit. Alloy defaults to 1000 and drops such data."
     reason: "Outages are buffered on disk instead of losing data."
-  - summary: "With `round_robin`, a gRPC exporter sends the share of an unreachable address to another address until that connection closes."
-    reason: "Delivery continues, but the load can stay uneven after the address recovers."
-    open: true
   - summary: "A gRPC exporter without a `keepalive` block pings its connections after 60 s."
     reason: "The pings detect dead connections."
   - summary: "The `cookies` block of `otelcol.exporter.otlphttp` requires `enabled = true`. Alloy enables cookies whenever the block exists."
@@ -97,9 +57,6 @@ differences:
     reason: "The upstream library has no implementation for this value."
   - summary: "`otelcol.exporter.debug` logs a warning for `output_paths` with the internal logger. Alloy fails."
     reason: "The conflict affects only debug output, so it does not prevent startup."
-  - summary: "`otelcol.exporter.debug` writes JSON."
-    reason: "Alloy's text format is not implemented."
-    open: true
   - summary: "`otelcol.exporter.prometheus` checks the order of samples per resource and scope, for up to 1,000,000 series, and a future timestamp
       blocks a series only for about `gc_frequency`. Alloy checks per label set."
     reason: "It never drops more samples than Alloy, and its memory is bounded."
@@ -129,17 +86,8 @@ differences:
   - summary: "OTTL limits XML to 256 levels and about a million nodes, and XPath to 64 operands and 20 million node visits. Encoding declarations are
       ignored."
     reason: "The limits bound the work per record, and strings are always UTF-8."
-  - summary: "OTTL rejects the XPath `namespace` axis and unsupported XPath functions at load time."
-    reason: "They are not implemented."
-    open: true
   - summary: "`convert_exponential_histogram_to_histogram(\"random\")` spreads the remainder evenly."
     reason: "Its run time does not depend on the count."
-  - summary: "In OTTL, `otelcol.grpc.metadata` needs `include_metadata = true`, and header names are lowercase."
-    reason: "The receivers do not record the missing information."
-    open: true
-  - summary: "OTTL rejects `ProfileID`."
-    reason: "The OTLP profiles signal is not implemented."
-    open: true
   # Metrics
   - summary: "ServiceMonitors that refer to local files need `allow_arbitrary_file_access = true`."
     reason: "Otherwise, anyone who can create a monitor can read the collector's files. Alloy 1.19 has the same requirement."
@@ -169,10 +117,6 @@ differences:
     reason: "They describe parts of Alloy's implementation that the collector does not have."
   - summary: "There are no `otelcol_process_*` metrics."
     reason: "The `process_*` metrics describe the same process."
-  - summary: "These metrics are missing: `net_conntrack_*`, `otelcol_grafanacloud_*`, `otelcol_processor_accepted_*`, `otelcol_processor_groupbyattrs_*`,
-      `otelcol_exporter_loki_entries_failed`, `faro_receiver_exporter_errors_total`, `pyroscope_write_latency`, and the durations of Consul requests."
-    reason: "They are not implemented. Component health and the `collector_*` metrics report the failures."
-    open: true
   # Logs
   - summary: "`loki.source.file` does not read a file again after a rename, and reads a file once if several targets with the same labels link to it.
       Alloy reads it from the start under each path."
@@ -180,10 +124,6 @@ differences:
   - summary: "Invalid UTF-8 in files, container logs and the journal becomes U+FFFD. Alloy sends the bytes unchanged."
     reason: "Loki's and OTLP's protocols define a line as a UTF-8 string, and an OTLP receiver can reject the whole request. For files in another
       encoding, set `encoding`."
-  - summary: "The built-in rules of `loki.secretfilter` have Alloy's IDs but their own patterns. In particular, `generic-api-key` skips values that
-      contain a word after the names `key`, `api` and `access`, instead of using stop words, and ignores names such as `key_1`."
-    reason: "The gitleaks patterns and stop words are not included. Load the gitleaks configuration with `gitleaks_config`."
-    open: true
   - summary: "`loki.source.syslog` skips an octet-counted message above `max_message_length`. Alloy stops parsing the connection."
     reason: "Later messages on the connection are not lost."
   - summary: "`loki.source.syslog` always parses Cisco extensions."
@@ -192,19 +132,6 @@ differences:
     reason: "Alloy opens the port but registers no push service."
   - summary: "In templates, `until`, `untilStep` and `seq` are limited to 100,000 items, and `repeat` and the `rand*` functions to 1 MiB."
     reason: "The limits bound memory usage."
-  - summary: "In templates, `set`, `unset` and the `merge*` functions update only the variable that is passed, not its aliases, and `$_ := set $d.sub
-      ...` is rejected."
-    reason: "The template engine has no shared mutable values."
-    open: true
-  - summary: "In templates, `typeOf` and `kindOf` do not distinguish `int64`, typed slices or times. Times and versions have only the common methods,
-      and durations have none. `dateModify` keeps the UTC offset across a daylight saving change. `toJson` uses RFC 3339 only for the direct
-      result of a time function, not for a time in a variable or collection."
-    reason: "The template engine lacks these Go types."
-    open: true
-  - summary: "In templates, a field of a JSON `null` yields `<no value>`, and `merge` assigns its result to a variable that has no value. In Alloy, the
-      first fails, and the variable stays empty."
-    reason: "The template engine does not distinguish `null` from a missing value, and has no shared mutable values."
-    open: true
   - summary: "Templates do not enforce the types and number of arguments, and `slice` also accepts strings."
     reason: "The template yields the intended value instead of failing."
   - summary: "JMESPath limits nesting to 100 levels, the growth of `replace` and `join` to 4 MiB, and padding to 1 MiB."
