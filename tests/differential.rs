@@ -1,5 +1,5 @@
 //! Replays the differential suite in `tests/compat` against its recordings. Each case is one test, named
-//! `compat/<area>/<file>/<case>`.
+//! `<tier>::compat/<area>/<file>/<case>`.
 
 #![allow(clippy::unwrap_used)] // tests fail by panicking
 
@@ -23,7 +23,8 @@ fn main() -> ExitCode {
     for file in case_files(&arguments).into_iter().map(Arc::new) {
         for name in file.test_names() {
             let file = file.clone();
-            tests.push(Trial::test(format!("compat/{}/{name}", file.id()), move || replay(&file, &name)));
+            let test_name = format!("{}::compat/{}/{name}", file.tier(), file.id());
+            tests.push(Trial::test(test_name, move || replay(&file, &name)));
         }
     }
 
@@ -41,10 +42,9 @@ fn case_files(arguments: &Arguments) -> Vec<CaseFile> {
         return CaseFile::load_all(&suite_directory(), &Filter::default()).unwrap();
     };
 
-    match name.splitn(4, '/').collect::<Vec<_>>()[..] {
-        ["compat", area, file, _] => {
-            vec![CaseFile::load(&suite_directory(), &format!("{area}/{file}")).unwrap()]
-        }
+    let Some((tier, path)) = name.split_once("::compat/") else { return Vec::new() };
+    match path.splitn(3, '/').collect::<Vec<_>>()[..] {
+        [area, file, _] => vec![CaseFile::load(&suite_directory(), tier, &format!("{area}/{file}")).unwrap()],
         _ => Vec::new(),
     }
 }

@@ -11,6 +11,9 @@ use serde_json::{Map, Value};
 use crate::case::{Template, substitute};
 use crate::recording::{self, Recording};
 
+/// The directories of `cases`. The cases that install a server are in `system`.
+const TIERS: [&str; 2] = ["scenarios", "system"];
+
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Document {
@@ -58,9 +61,10 @@ impl Filter {
     }
 }
 
-/// A file `cases/<area>/<name>.yaml` with its recordings.
+/// A file `cases/<tier>/<area>/<name>.yaml` with its recordings.
 #[derive(Debug)]
 pub struct CaseFile {
+    tier: String,
     /// `<area>/<name>`
     pub(crate) id: String,
     pub(crate) root: PathBuf,
@@ -77,25 +81,36 @@ impl CaseFile {
     /// # Errors
     /// Fails if a file is invalid.
     pub fn load_all(root: &Path, filter: &Filter) -> Result<Vec<Self>> {
-        let areas = names(&root.join("cases"))?;
+        let mut directories = Vec::new();
+        for tier in TIERS {
+            let areas = names(&root.join("cases").join(tier))?;
+            directories.extend(areas.into_iter().map(|area| (tier, area)));
+        }
+        let areas: Vec<_> = directories.iter().map(|(_, area)| area.clone()).collect();
+
         let mut files = Vec::new();
-        for area in areas.iter().filter(|area| !filter.excludes(area, &areas)) {
-            for name in names(&root.join("cases").join(area))? {
+        for (tier, area) in directories.iter().filter(|(_, area)| !filter.excludes(area, &areas)) {
+            for name in names(&root.join("cases").join(tier).join(area))? {
                 if let Some(name) = name.strip_suffix(".yaml") {
                     let id = format!("{area}/{name}");
-                    files.push(Self::load(root, &id).with_context(|| format!("cases/{id}.yaml"))?);
+                    let path = format!("cases/{tier}/{id}.yaml");
+                    ensure!(
+                        files.iter().all(|file: &Self| file.id != id),
+                        "{path}: the other tier has a file with this name, and its recordings"
+                    );
+                    files.push(Self::load(root, tier, &id).context(path)?);
                 }
             }
         }
         Ok(files)
     }
 
-    /// Loads the file `<area>/<name>`.
+    /// Loads the file `<area>/<name>` of a tier.
     ///
     /// # Errors
     /// Fails if the file is missing or invalid.
-    pub fn load(root: &Path, id: &str) -> Result<Self> {
-        let path = root.join(format!("cases/{id}.yaml"));
+    pub fn load(root: &Path, tier: &str, id: &str) -> Result<Self> {
+        let path = root.join(format!("cases/{tier}/{id}.yaml"));
         let document = syntax::from_yaml(&std::fs::read_to_string(&path)?).map_err(anyhow::Error::msg)?;
         let Document { defaults, cases, differences, depend_on_time_zone } = document.unwrap_or_default();
         let directory = path.parent().unwrap_or(root);
@@ -109,6 +124,7 @@ impl CaseFile {
             );
         }
         let mut file = Self {
+            tier: tier.to_owned(),
             id: id.to_owned(),
             root: root.to_owned(),
             cases,
@@ -118,6 +134,12 @@ impl CaseFile {
         };
         file.recordings = recording::read(&file.recording_path())?;
         Ok(file)
+    }
+
+    /// Returns the directory that determines in which tier of tests the cases run.
+    #[must_use]
+    pub fn tier(&self) -> &str {
+        &self.tier
     }
 
     /// Returns `<area>/<name>`.

@@ -1,4 +1,4 @@
-//! Tests of Prometheus files. `tests/compat/cases/prometheus` compares what they send with Prometheus.
+//! Tests of Prometheus files. The differential suite compares what they send with Prometheus.
 
 use super::*;
 
