@@ -31,7 +31,7 @@ async fn restart_and_scale(cluster: &SimulatedCluster) {
     }
 }
 
-fn assert_totals_follow_their_counters(interval: Duration) {
+pub fn assert_totals_follow_their_counters(interval: Duration) {
     virtual_time::run(Duration::ZERO, async |log| {
         let options = Options { targets: 2 * SERIES, traffic: true, ..Options::default() };
         let cluster = SimulatedCluster::new(&Schedule::of_steps(3, interval, Vec::new()), options);
@@ -56,11 +56,6 @@ fn assert_totals_follow_their_counters(interval: Duration) {
         // A short range dips as soon as one result is late.
         assert_rate(STEADY, 3 * interval);
     });
-}
-
-#[test]
-fn totals_follow_their_counters_at_10_seconds() {
-    assert_totals_follow_their_counters(Duration::from_secs(10));
 }
 
 #[test]

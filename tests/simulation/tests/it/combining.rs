@@ -13,9 +13,9 @@ use crate::testbed::traffic::{SERIES, STEADY};
 use crate::testbed::{Options, SimulatedCluster};
 use crate::virtual_time::{self, now_ms};
 
-const MINUTE: Duration = Duration::from_secs(60);
+pub const MINUTE: Duration = Duration::from_secs(60);
 /// The recovery from a pause takes 20 s and one scrape interval.
-const SHORT_GAP: Duration = Duration::from_millis(31_700);
+pub const SHORT_GAP: Duration = Duration::from_millis(31_700);
 const SHARED: &str = "clustering { enabled = true }";
 const REPEATED: &str = "clustering { enabled = false }";
 const WRITER: &str = r#"prometheus.remote_write "out" {
@@ -88,7 +88,7 @@ fn deviation(cluster: &SimulatedCluster, metric: &str, real: usize, start: i64, 
 }
 
 /// Pauses the nodes in turn, with a `gap` between the pauses. Returns the totals that are wrong.
-fn wrong_totals_after_pauses(interval_secs: u64, clustering: &str, gap: Duration) -> Vec<String> {
+pub fn wrong_totals_after_pauses(interval_secs: u64, clustering: &str, gap: Duration) -> Vec<String> {
     let next = "prometheus.aggregate";
     let config = [scrape(next, interval_secs, clustering), push(next), aggregate(interval_secs, clustering)];
     let mut nodes = PausableCluster::start(cluster_with(&config), 3);
@@ -114,16 +114,6 @@ fn wrong_totals_after_pauses(interval_secs: u64, clustering: &str, gap: Duration
 #[test]
 fn totals_of_5_seconds_survive_pauses() {
     assert_eq!(wrong_totals_after_pauses(5, SHARED, SHORT_GAP), [""; 0]);
-}
-
-#[test]
-fn totals_of_15_seconds_survive_pauses() {
-    assert_eq!(wrong_totals_after_pauses(15, "", SHORT_GAP + MINUTE), [""; 0]);
-}
-
-#[test]
-fn totals_of_15_seconds_survive_a_pause_during_the_recovery_from_another() {
-    assert_eq!(wrong_totals_after_pauses(15, "", SHORT_GAP), [""; 0]);
 }
 
 async fn roll_out_and_scale(cluster: &SimulatedCluster) {

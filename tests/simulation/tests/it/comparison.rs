@@ -12,7 +12,7 @@ use crate::virtual_time::EPOCH;
 
 /// What happens to a cluster of three nodes during the traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Event {
+pub enum Event {
     Steady,
     /// Pods send some exports of metrics immediately after each other.
     Bursts,
@@ -105,7 +105,7 @@ fn run(event: Event, seed: u64, pipelines: &[&'static Pipeline]) -> (Vec<(&'stat
     (differences.collect(), log)
 }
 
-fn check(event: Event, default_seeds: &str, default_pipelines: &'static [Pipeline]) {
+pub fn check(event: Event, default_seeds: &str, default_pipelines: &'static [Pipeline]) {
     let pipelines = match std::env::var("SIMULATION_PIPELINE") {
         Ok(name) => Vec::from_iter(PIPELINES.iter().filter(|pipeline| pipeline.name == name)),
         Err(_) => Vec::from_iter(default_pipelines),
@@ -134,34 +134,7 @@ fn steady_cluster_equals_one_node() {
     check(Event::Steady, "1", PIPELINES);
 }
 
-macro_rules! tests {
-    ($($name:ident: $event:ident, $seed:literal;)*) => {
-        $(
-            #[test]
-            fn $name() {
-                check(Event::$event, $seed, &[GATEWAY]);
-            }
-        )*
-
-        mod full_tier {
-            $(
-                #[test]
-                #[ignore = "runs all pipelines; part of the full tier"]
-                fn $name() {
-                    super::check(super::Event::$event, $seed, super::PIPELINES);
-                }
-            )*
-        }
-    };
-}
-
-tests! {
-    bursts_change_no_result: Bursts, "2";
-    rollout_changes_no_result: Rollout, "3";
-    scaling_changes_no_result: Scaling, "4";
-    outage_changes_no_result: Outage, "5";
-    rollout_in_an_outage_changes_no_result: RolloutInOutage, "6";
-    throttled_tenant_changes_no_result: ThrottledTenant, "7";
-    short_pauses_change_no_result: ShortPauses, "8";
-    long_pauses_change_no_result: LongPauses, "9";
+#[test]
+fn rollout_changes_no_result() {
+    check(Event::Rollout, "3", &[GATEWAY]);
 }

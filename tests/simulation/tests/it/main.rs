@@ -16,6 +16,7 @@ mod ordering;
 mod rollouts;
 mod seeds;
 mod sharing;
+mod system;
 mod target_moves;
 mod testbed;
 mod virtual_time;

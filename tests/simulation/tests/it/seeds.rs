@@ -31,46 +31,7 @@ fn crashes_over_congested_links_are_taken_over_in_time() {
     assert!(outcome.report.passed, "{}", outcome.describe());
 }
 
-/// With the default seeds, these make 50. They are split so that each test ends well within its timeout.
-mod full_tier {
-    #[test]
-    #[ignore = "runs 11 whole clusters; part of the full tier"]
-    fn seeds_6_to_16_keep_the_guarantees() {
-        super::check(6..=16);
-    }
-
-    #[test]
-    #[ignore = "runs 11 whole clusters; part of the full tier"]
-    fn seeds_17_to_27_keep_the_guarantees() {
-        super::check(17..=27);
-    }
-
-    #[test]
-    #[ignore = "runs 11 whole clusters; part of the full tier"]
-    fn seeds_28_to_38_keep_the_guarantees() {
-        super::check(28..=38);
-    }
-
-    #[test]
-    #[ignore = "runs 11 whole clusters; part of the full tier"]
-    fn seeds_39_to_49_keep_the_guarantees() {
-        super::check(39..=49);
-    }
-
-    /// `docs/development/simulation.md` describes how these seeds fail.
-    #[test]
-    #[ignore = "runs 3 whole clusters; part of the full tier"]
-    fn seeds_with_known_faults_are_reported() {
-        let fails = |seed: &u64| !super::case(*seed).run().report.passed;
-        let failed: Vec<u64> = [217, 366, 407].into_iter().filter(fails).collect();
-
-        if !failed.is_empty() {
-            testkit::outcome::known_failure(format!("the seeds {failed:?} violate a guarantee"));
-        }
-    }
-}
-
-fn check(seeds: impl IntoIterator<Item = u64>) {
+pub fn check(seeds: impl IntoIterator<Item = u64>) {
     let mut failed = Vec::new();
     for seed in seeds {
         let outcome = case(seed).run();
