@@ -16,11 +16,6 @@ pub fn missing_prerequisite(reason: impl Display) {
     write_note("skipped", &reason.to_string());
 }
 
-/// Reports that the test confirmed a fault that is not fixed yet.
-pub fn known_failure(fault: impl Display) {
-    write_note("skipped", &format!("known failure: {fault}"));
-}
-
 /// Reports that an attempt failed and that the test will be repeated.
 pub fn flaky(reason: impl Display) {
     write_note("flaky", &reason.to_string());
