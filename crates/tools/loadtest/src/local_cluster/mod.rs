@@ -31,6 +31,8 @@ pub enum Launch {
     Run,
     /// `join --peers …`
     Join,
+    /// `join --peers …`, or `run` without peers. The node's other cluster flags are left to its arguments.
+    Plain,
 }
 
 /// How the initial nodes find each other.
@@ -177,6 +179,13 @@ pub(crate) struct SharedState {
     pub(crate) link_delay: Arc<Delay>,
 }
 
+impl SharedState {
+    fn new(options: ClusterOptions, dir: PathBuf) -> Arc<Self> {
+        let config = Mutex::new(options.config.clone());
+        Arc::new(Self { options, dir, config, partitions: Partitions::default(), link_delay: Arc::default() })
+    }
+}
+
 impl LocalCluster {
     /// Starts the initial nodes, and waits until all are ready.
     ///
@@ -186,14 +195,7 @@ impl LocalCluster {
     pub async fn start(options: ClusterOptions) -> Result<Self, ClusterError> {
         let requested = options.nodes;
         let (dir, temporary) = directory(options.dir.as_deref())?;
-        let config = Mutex::new(options.config.clone());
-        let shared = Arc::new(SharedState {
-            options,
-            dir,
-            config,
-            partitions: Partitions::default(),
-            link_delay: Arc::default(),
-        });
+        let shared = SharedState::new(options, dir);
         let cluster =
             Self { shared, nodes: Mutex::default(), started: AtomicUsize::new(0), _temporary: temporary };
 

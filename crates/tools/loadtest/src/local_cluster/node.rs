@@ -11,7 +11,7 @@ use process_kit::process::{Process, ProcessError, Signal, Stopped};
 use tokio::process::Command;
 
 use super::status::NodeClient;
-use super::{ClusterError, Launch, NODE_VARIABLE, SharedState, system_error};
+use super::{ClusterError, ClusterOptions, Launch, NODE_VARIABLE, SharedState, system_error};
 use crate::relay::Relay;
 
 /// The number of ports to try. Except on Linux, another process can bind a port before the node does.
@@ -59,8 +59,30 @@ struct Inner {
 
 impl Node {
     pub(crate) fn new(shared: &Arc<SharedState>, number: usize) -> Result<Self, ClusterError> {
-        let name = &format!("node-{number}");
-        let dir = shared.dir.join(name);
+        let name = format!("node-{number}");
+        let first_binary = shared.options.upgrade_from.clone().filter(|_| number <= shared.options.nodes);
+        Self::create(shared, &name, shared.dir.join(&name), first_binary)
+    }
+
+    /// Creates a node in `dir` that belongs to no [`super::LocalCluster`]. [`Node::launch`] starts it, and
+    /// dropping it kills it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if its files cannot be written or no port is available.
+    pub fn single(name: &str, dir: PathBuf, options: ClusterOptions) -> Result<Self, ClusterError> {
+        let shared = SharedState::new(options, dir.clone());
+        let node = Self::create(&shared, name, dir, None)?;
+        node.write_config(&shared.options.config)?;
+        Ok(node)
+    }
+
+    fn create(
+        shared: &Arc<SharedState>,
+        name: &str,
+        dir: PathBuf,
+        first_binary: Option<PathBuf>,
+    ) -> Result<Self, ClusterError> {
         std::fs::create_dir_all(&dir)
             .map_err(|source| system_error(format!("failed to create {}", dir.display()), source))?;
         let reserved_port = PortReservation::reserve()
@@ -72,7 +94,6 @@ impl Node {
             .transpose();
         let relay =
             relay.map_err(|source| system_error(format!("failed to start a relay for {name}"), source))?;
-        let first_binary = shared.options.upgrade_from.clone().filter(|_| number <= shared.options.nodes);
         let inner = Inner { port: reserved_port, state: State::Starting, process: None, first_binary };
         Ok(Self {
             shared: Arc::clone(shared),
@@ -214,11 +235,20 @@ impl Node {
         }
     }
 
-    /// Starts it without waiting.
+    /// Starts it with the cluster's current configuration, without waiting.
     pub(crate) fn spawn(&self, peers: &[String]) -> Result<Arc<Process>, ClusterError> {
+        self.write_config(&self.shared.config.lock())?;
+        self.launch(peers)
+    }
+
+    /// Starts it with its configuration file as it is, without waiting.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the process cannot be started.
+    pub fn launch(&self, peers: &[String]) -> Result<Arc<Process>, ClusterError> {
         let mut inner = self.inner.lock();
         inner.state = State::Starting;
-        self.write_config(&self.shared.config.lock())?;
         if let Some(relay) = &self.relay {
             relay.set_upstream(inner.port.address());
         }
@@ -241,13 +271,15 @@ impl Node {
             .map_err(|error| ClusterError::Reload { name: self.name.clone(), reason: error.to_string() })
     }
 
-    fn config(&self) -> PathBuf {
+    /// Returns the path of its configuration file.
+    #[must_use]
+    pub fn config_file(&self) -> PathBuf {
         self.dir.join("config.alloy")
     }
 
     /// Replaces the node's configuration file, without a reload.
     pub fn write_config(&self, text: &str) -> Result<(), ClusterError> {
-        let config = self.config();
+        let config = self.config_file();
         std::fs::write(&config, text)
             .map_err(|source| system_error(format!("failed to write {}", config.display()), source))
     }
@@ -276,20 +308,26 @@ impl Node {
             .as_ref()
             .map_or_else(|| format!("127.0.0.1:{port}"), |relay| relay.address().to_string());
         match options.launch {
-            Launch::Join if !peers.is_empty() => command.arg("join").arg("--peers").arg(peers.join(",")),
+            Launch::Join | Launch::Plain if !peers.is_empty() => {
+                command.arg("join").arg("--peers").arg(peers.join(","))
+            }
+            Launch::Plain => command.arg("run"),
             _ if peers.is_empty() => command.args(["run", "--cluster.enabled=true"]),
             _ => command
                 .args(["run", "--cluster.enabled=true"])
                 .arg(format!("--cluster.join-addresses={}", peers.join(","))),
         };
+        if options.launch != Launch::Plain {
+            command
+                .arg(format!("--cluster.name={}", options.cluster_name))
+                .arg(format!("--cluster.node-name={}", self.name))
+                .arg(format!("--cluster.advertise-address={advertised}"));
+        }
         command
-            .arg(format!("--cluster.name={}", options.cluster_name))
-            .arg(format!("--cluster.node-name={}", self.name))
-            .arg(format!("--cluster.advertise-address={advertised}"))
             .arg(format!("--server.http.listen-addr=127.0.0.1:{port}"))
             .arg(format!("--storage.path={}", self.storage().display()))
             .args(&options.arguments)
-            .arg(self.config());
+            .arg(self.config_file());
         command
     }
 

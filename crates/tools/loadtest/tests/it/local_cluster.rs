@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::mock::{BEHAVIOR, binary};
-use loadtest::local_cluster::{ClusterError, ClusterOptions, Launch, LocalCluster, Startup, State};
+use loadtest::local_cluster::{ClusterError, ClusterOptions, Launch, LocalCluster, Node, Startup, State};
 use process_kit::process::ProcessError;
 
 fn options(dir: &Path, nodes: usize) -> ClusterOptions {
@@ -98,6 +98,23 @@ async fn restart_keeps_name_and_address() {
         results.iter().map(|(n, s)| (n.as_str(), s.is_ok())).collect::<Vec<_>>(),
         [("node-1", true), ("node-2", true)]
     );
+}
+
+#[tokio::test]
+async fn single_node_has_only_its_own_cluster_flags_and_keeps_an_edited_configuration() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = vec!["--cluster.node-name=alone".to_owned()];
+    let options = ClusterOptions { launch: Launch::Plain, arguments, ..options(dir.path(), 1) };
+    let timeout = options.ready_timeout;
+    let node = Node::single("alone", dir.path().join("alone"), options).unwrap();
+    node.write_config("edited {}\n").unwrap();
+
+    node.launch(&[]).unwrap().wait_until_ready(&node.url("/-/ready"), timeout).await.unwrap();
+
+    let log = node.log_tail();
+    assert!(log.contains("run\n--server.http.listen-addr="), "{log}");
+    assert_eq!(log.matches("--cluster.").count(), 1, "{log}");
+    assert_eq!(std::fs::read_to_string(node.config_file()).unwrap(), "edited {}\n");
 }
 
 #[tokio::test]
