@@ -9,13 +9,13 @@ use rig::comparison::{Endpoints, PIPELINES};
 type Test = (&'static str, &'static str);
 
 /// The kinds of monitor have one implementation, as have the sources of logs.
-const MONITORS: Test = ("tests/scenarios/kubernetes.rs", "nodes_share_service_monitor_targets");
+const MONITORS: Test = ("tests/system/discovery/kubernetes.rs", "nodes_share_service_monitor_targets");
 const LOGS: Test =
-    ("tests/scenarios/pod_logs.rs", "nodes_share_logs_without_loss_or_duplicates_on_join_and_leave");
+    ("tests/scenarios/logs/pod_logs.rs", "nodes_share_logs_without_loss_or_duplicates_on_join_and_leave");
 /// The OTLP exporters differ only in their transport.
 const OTLP_HTTP: Test = ("tests/simulation/tests/it/comparison.rs", "steady_cluster_equals_one_node");
 const NGINX: Test = (
-    "tests/scenarios/shared_receivers.rs",
+    "tests/scenarios/opentelemetry/shared_receivers.rs",
     "nodes_with_different_tokens_share_nginx_but_those_with_different_tenants_do_not",
 );
 const PROFILES: Test = (

@@ -3,22 +3,20 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use harness::deadlines::{expect_on_time, with_deadlines};
+use harness::overload::cgroup::{Cgroup, limited_collector};
+use harness::overload::traffic::{post, text_target};
+use harness::telemetry::{counting_target, scrape_numbers};
+use harness::{TIMEOUT, free_port, wait_until};
 use loadtest::clock::now_ms;
 use loadtest::local_cluster::metric_sum;
 use loadtest::stats::ProcessStats;
 use otlp::{RequestWriter, ScopeGroupWriter};
-use process_kit::process::{Process, Signal};
 use prost::Message as _;
 use proto::prometheus::WriteRequest;
 use testkit::server::{Server, build_response};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
-
-use super::cgroup::{Cgroup, limited_collector};
-use super::traffic::{post, text_target};
-use crate::rollouts::{counting_target, scrape_numbers};
-use crate::support::deadlines::{expect_on_time, with_deadlines};
-use crate::support::{TIMEOUT, free_port, get, wait_until};
 
 const LIMIT: u64 = 256 << 20;
 /// The duration of the load on the listeners.
@@ -112,13 +110,10 @@ async fn overload() {
     let (small, _) = counting_target(0).await;
     let receiver = Server::start(|_| build_response(204, "")).await;
     let discard = Server::start(|_| build_response(200, "")).await;
-    let [admin, loki, syslog, statsd, otlp] = [(); 5].map(|()| free_port());
+    let [loki, syslog, statsd, otlp] = [(); 4].map(|()| free_port());
 
-    let (dir, cgroup) = (tempfile::tempdir().unwrap(), Cgroup::create(LIMIT));
-    std::fs::write(dir.path().join("config.alloy"), include_str!("mixed.alloy")).unwrap();
-    let mut command = limited_collector(cgroup.as_ref(), LIMIT);
-    command.arg(format!("--server.http.listen-addr=127.0.0.1:{admin}")).arg("config.alloy");
-    command.current_dir(dir.path()).envs([
+    let cgroup = Cgroup::create(LIMIT);
+    let launcher = limited_collector(include_str!("mixed.alloy"), cgroup.as_ref(), LIMIT).envs([
         ("SMALL_TARGET", small.address().to_string()),
         ("LARGE_TARGET", large.address().to_string()),
         ("METRICS_URL", receiver.url("/write")),
@@ -128,15 +123,13 @@ async fn overload() {
         ("STATSD_PORT", statsd.to_string()),
         ("OTLP_PORT", otlp.to_string()),
     ]);
-    let process = Process::spawn("collector", command, &dir.path().join("log")).unwrap();
-    let url = |path: &str| format!("http://127.0.0.1:{admin}{path}");
-    process.wait_until_ready(&url("/-/ready"), TIMEOUT).await.unwrap();
+    let collector = launcher.start().await;
     let ready_ms = now_ms();
-    let (_, metrics) = get(&url("/metrics")).await;
+    let (_, metrics) = collector.get("/metrics").await;
     assert_eq!(metric_sum(&metrics, "collector_memory_limit_bytes"), Some(LIMIT as f64));
 
     let large_push = post(loki, "/loki/api/v1/raw", "text/plain", vec![b'x'; 90_000_000]).await;
-    assert_eq!(large_push, Some(413), "{}", process.log_tail());
+    assert_eq!(large_push, Some(413), "{}", collector.log_tail());
     let load = async {
         tokio::join!(
             send_spans(otlp),
@@ -146,10 +139,10 @@ async fn overload() {
         )
     };
     let _ = tokio::time::timeout(LOAD_DURATION, load).await;
-    assert!(process.exit_status().is_none(), "the collector was killed: {}", process.log_tail());
+    assert!(collector.exit_status().is_none(), "the collector was killed: {}", collector.log_tail());
 
     wait_until("a large target is down for lack of memory", TIMEOUT, || async {
-        get(&url("/api/v1/targets")).await.1.contains("not enough memory")
+        collector.get("/api/v1/targets").await.1.contains("not enough memory")
     })
     .await;
     wait_until("pushes are accepted again", TIMEOUT, || async {
@@ -180,12 +173,11 @@ async fn overload() {
 
     if cgroup.is_none() {
         // The limit excludes file-backed pages, which are numerous in an unoptimized build.
-        let stats = ProcessStats::read(process.pid()).unwrap();
+        let stats = ProcessStats::read(collector.pid()).unwrap();
         let peak = stats.peak_rss_bytes.saturating_sub(stats.rss_bytes.saturating_sub(stats.anonymous_bytes));
         assert!(peak <= LIMIT, "the peak was {} MiB", peak >> 20);
     }
-    process.signal(Signal::Kill);
-    process.exited().await;
+    collector.kill().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
-//! Tests from documents to rules, on a fixed inventory. `tests/scenarios/promql` verifies the results.
+//! Tests from documents to rules, on a fixed inventory. The `cardinality` scenarios verify the results.
 
 mod cloud_init;
 mod complete_reading;

@@ -1,4 +1,4 @@
-//! Tests the playground through its routes. `tests/scenarios/browser_playground.rs` runs its test cases.
+//! Tests the playground through its routes. `tests/scenarios/ui/browser_playground.rs` runs its test cases.
 
 use std::time::{Duration, Instant};
 

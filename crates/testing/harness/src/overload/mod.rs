@@ -1,0 +1,4 @@
+//! Memory limits and heavy inputs for the overload tests.
+
+pub mod cgroup;
+pub mod traffic;

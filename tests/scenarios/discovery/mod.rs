@@ -1,0 +1,3 @@
+//! The discovery of targets.
+
+mod kubernetes_examples;

@@ -1,0 +1,3 @@
+//! Embedded exporters, compared with the exporters that they replace.
+
+mod host;

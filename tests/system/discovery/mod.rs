@@ -1,0 +1,4 @@
+//! The discovery of targets.
+
+mod diagnosis;
+mod kubernetes;

@@ -1,0 +1,3 @@
+//! Delivery through real Kafka brokers.
+
+mod kafka_delivery;

@@ -1,0 +1,3 @@
+//! Sources of log lines.
+
+mod ignored_files;

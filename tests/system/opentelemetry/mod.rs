@@ -1,0 +1,4 @@
+//! OpenTelemetry pipelines and SDKs.
+
+mod container_stack;
+mod sdks;

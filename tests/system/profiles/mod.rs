@@ -1,0 +1,3 @@
+//! Profiles of other programs and of the collector.
+
+mod profiling;

@@ -1,0 +1,3 @@
+//! The reference installation.
+
+mod rollout;

@@ -1,0 +1,5 @@
+//! The web UI, the terminal commands and the mixin.
+
+mod browser;
+mod browser_cluster;
+mod browser_updates;

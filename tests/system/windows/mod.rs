@@ -1,0 +1,3 @@
+//! The Windows executable.
+
+mod wine;
