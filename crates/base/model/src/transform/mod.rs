@@ -99,29 +99,12 @@ struct MappedLayout {
     /// The length and result of each chunk, or `None` if all rows remain.
     gather: Option<Box<[(usize, ChunkEdit)]>>,
     unchanged: bool,
-    /// The rows of the original that are duplicates after the edit, and the original without them.
-    distinct: OnceLock<(Box<[u32]>, Arc<Layout>)>,
 }
 
 impl MappedLayout {
     /// Returns the edited form of `original`.
     fn edited<'a>(&'a self, original: &'a Arc<Layout>) -> &'a Arc<Layout> {
         if self.unchanged { original } else { &self.layout }
-    }
-
-    /// Maps rows of the edited layout to rows of the original.
-    fn original_rows(&self, rows: &[u32]) -> Vec<u32> {
-        let Some(gather) = self.gather.as_deref().filter(|_| !rows.is_empty()) else { return rows.to_vec() };
-        let mut remaining: Vec<u32> = Vec::with_capacity(self.layout.len());
-        let mut start = 0;
-        for (chunk_len, edited) in gather {
-            match edited.rows() {
-                None => remaining.extend(start..start + *chunk_len as u32),
-                Some(rows) => remaining.extend(rows.iter().map(|row| start + u32::from(*row))),
-            }
-            start += *chunk_len as u32;
-        }
-        rows.iter().map(|row| remaining[*row as usize]).collect()
     }
 
     /// Returns the batch with only the remaining rows, or `None` if no rows remain.
@@ -184,38 +167,6 @@ impl LayoutMapper {
             mapped.layout.without_rows(&redundant)
         };
         Some(batch.without_rows(&redundant, layout))
-    }
-
-    /// Removes the samples that [`map`](Self::map) would drop as duplicates, but keeps the original labels.
-    /// This is for an edit that is applied later. Returns `None` if no samples remain.
-    pub fn distinct(&self, mut batch: Batch, edit: &mut Edit<'_>) -> Option<Batch> {
-        let batch_mapping = self.mapped(&batch.layout, edit);
-        if let Some(live_layouts) = batch.live_layouts.take() {
-            let edited: Vec<_> =
-                live_layouts.iter().map(|layout| self.mapped(layout, edit).edited(layout).clone()).collect();
-            let redundant = batch_mapping
-                .original_rows(&duplicates::shared_rows(batch_mapping.edited(&batch.layout), &edited));
-            let layout = batch.layout.without_rows(&redundant);
-            if redundant.len() >= batch.len() {
-                return None;
-            }
-            return Some(if redundant.is_empty() { batch } else { batch.without_rows(&redundant, layout) });
-        }
-        let Some(duplicates) = batch_mapping.layout.duplicates().filter(|_| !batch_mapping.unchanged) else {
-            return Some(batch);
-        };
-        let after = batch_mapping.gather_rows(batch.clone())?;
-        let redundant = duplicates.redundant_rows(after.timestamps.as_deref());
-        self.record_merged(duplicates, &redundant, &after.values, &batch_mapping.layout);
-        if redundant.len() == duplicates.rows.len() {
-            let without = |rows: Vec<u32>| (rows.clone().into(), batch.layout.without_rows(&rows));
-            let (rows, layout) =
-                batch_mapping.distinct.get_or_init(|| without(batch_mapping.original_rows(&redundant)));
-            return Some(batch.without_rows(rows, layout.clone()));
-        }
-        let redundant = batch_mapping.original_rows(&redundant);
-        let layout = batch.layout.without_rows(&redundant);
-        Some(if redundant.is_empty() { batch } else { batch.without_rows(&redundant, layout) })
     }
 
     /// Counts dropped duplicates whose value differs from that of the retained sample.
@@ -405,12 +356,7 @@ fn address(layout: &Arc<Layout>) -> usize {
 
 fn assemble_layout(layout: &Layout, parts: Vec<(usize, ChunkEdit)>) -> MappedLayout {
     if parts.iter().all(|(_, edited)| matches!(edited, ChunkEdit::Unchanged)) {
-        return MappedLayout {
-            layout: Arc::new(Layout::default()),
-            gather: None,
-            unchanged: true,
-            distinct: OnceLock::new(),
-        };
+        return MappedLayout { layout: Arc::new(Layout::default()), gather: None, unchanged: true };
     }
     let mut chunks = Vec::with_capacity(parts.len());
     for (chunk, (_, edited)) in layout.chunks().iter().zip(&parts) {
@@ -427,12 +373,7 @@ fn assemble_layout(layout: &Layout, parts: Vec<(usize, ChunkEdit)>) -> MappedLay
         Some(gather) => gather_rows(ranks, gather, edited.len()),
         None => ranks.clone(),
     });
-    MappedLayout {
-        layout: Arc::new(edited.with_ranks(ranks)),
-        gather,
-        unchanged: false,
-        distinct: OnceLock::new(),
-    }
+    MappedLayout { layout: Arc::new(edited.with_ranks(ranks)), gather, unchanged: false }
 }
 
 /// Returns the details of the remaining rows.

@@ -347,44 +347,6 @@ fn marker_for_a_live_series_is_dropped() {
 }
 
 #[test]
-fn distinct_removes_series_that_a_later_edit_would_merge() {
-    let mapper = LayoutMapper::new(100);
-    let mut later_edit =
-        |labels: &mut LabelsBuilder| labels.get("backend") != Some("0") && drop_backend(labels);
-    let backend = |batch: &Batch| {
-        batch
-            .layout
-            .iter()
-            .map(|series| series.get("backend").unwrap_or_default().to_owned())
-            .collect::<Vec<_>>()
-    };
-    let four = backends(&["0", "1", "2", "3"]);
-    let mut layouts = Vec::new();
-    for _ in 0..2 {
-        let remaining = mapper.distinct(batch(&four), &mut later_edit).unwrap();
-        // Series that the edit would drop are kept.
-        assert_eq!(
-            (backend(&remaining), &*remaining.values),
-            (vec!["0".to_owned(), "1".to_owned()], &[0.0, 1.0][..])
-        );
-        layouts.push(remaining.layout);
-    }
-    assert!(Arc::ptr_eq(&layouts[0], &layouts[1]), "the layout is cached");
-    assert_eq!(mapper.stats().merged, 4);
-    let pushed = Batch { timestamps: Some(Arc::new([9, 1, 2, 2])), ..batch(&four) };
-    assert_eq!(backend(&mapper.distinct(pushed, &mut later_edit).unwrap()), ["0", "1", "2"]);
-    let markers = |live: &Arc<Layout>| Batch {
-        live_layouts: Some(Arc::new([live.clone()])),
-        ..Batch::markers(7, backends(&["1"]), 1000)
-    };
-    assert!(
-        mapper.distinct(markers(&backends(&["2"])), &mut later_edit).is_none(),
-        "the series is still live"
-    );
-    assert_eq!(mapper.distinct(markers(&layout(&[&["other"]])), &mut later_edit).unwrap().len(), 1);
-}
-
-#[test]
 fn details_follow_their_series_across_chunks() {
     let layout = layout(&[&["a", "b"], &["c", "b", "d"], &["e"]]);
     let exemplar = |value| Exemplar { labels: Labels::empty(), value, timestamp: None };
