@@ -1,7 +1,7 @@
 //! Log lines in a pipeline, as a view of the source's buffer. Forwarding copies nothing; a component that
 //! stores lines makes its own copy.
 
-use crate::flow::Signal;
+use crate::flow::{Items, Signal};
 use crate::{Content, ItemRef, Labels, Receipt};
 
 /// The label that holds the tenant, as in Alloy.
@@ -52,7 +52,7 @@ pub enum Logs {}
 
 impl Signal for Logs {
     const RECEIVER: &'static str = "LogsReceiver";
-    const ITEMS: &'static str = "log entries";
+    const ITEMS: Items = Items::LogEntries;
     const FANOUT_METRICS: [&'static str; 3] = [
         "collector_logs_fanout_latency",
         "collector_forwarded_entries_total",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::flow::{Owned, Signal};
+use crate::flow::{Items, Owned, Signal};
 use crate::{Content, ItemRef, Labels};
 
 /// A profile. A clone shares its bytes.
@@ -37,7 +37,7 @@ pub enum Profiles {}
 
 impl Signal for Profiles {
     const RECEIVER: &'static str = "ProfilesReceiver";
-    const ITEMS: &'static str = "profiles";
+    const ITEMS: Items = Items::Profiles;
     const FANOUT_METRICS: [&'static str; 3] =
         ["pyroscope_fanout_latency", "pyroscope_forwarded_entries_total", "collector_refused_profiles_total"];
     type Data<'a> = Profile;

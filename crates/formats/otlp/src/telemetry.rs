@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use model::flow::{Owned, Signal};
+use model::flow::{Items, Owned, Signal};
 use model::{ItemRef, Receipt};
 use proto::wire::{Malformed, Reader};
 
@@ -185,8 +185,8 @@ pub enum Otlp {}
 
 impl Signal for Otlp {
     const RECEIVER: &'static str = "otelcol.Consumer";
-    const ITEMS: &'static str = "OpenTelemetry items";
-    const ITEMS_BY_KIND: &'static [&'static str] = &["spans", "data points", "log records"];
+    const ITEMS: Items = Items::OpenTelemetry;
+    const ITEMS_BY_KIND: &'static [Items] = &[Items::Spans, Items::DataPoints, Items::LogRecords];
     const FANOUT_METRICS: [&'static str; 3] = [
         "collector_otelcol_fanout_latency",
         "collector_forwarded_otelcol_items_total",

@@ -144,7 +144,7 @@ impl<S: Signal> Drop for Backlog<S> {
         let mut lost = 0;
         for (lane, items) in self.lanes.iter_mut().zip(S::ITEMS_BY_KIND) {
             let count: usize = lane.get_mut().chunks.iter().map(|chunk| chunk.items).sum();
-            self.account.add(AccountEntry::lost(items, LossCause::Stopped), count as u64);
+            self.account.add(AccountEntry::lost(items.name(), LossCause::Stopped), count as u64);
             lost += count;
         }
         if lost > 0 {

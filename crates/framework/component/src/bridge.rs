@@ -164,7 +164,7 @@ impl<B: Bridge> Consume<B::From> for BridgeInput<B> {
             );
         }
         if !stage.warned.swap(true, Ordering::Relaxed) {
-            let (component_id, items) = (&*stage.id, B::From::ITEMS);
+            let (component_id, items) = (&*stage.id, B::From::ITEMS.name());
             tracing::warn!(component_id, items, component = B::NAME, "dropping data of an unsupported kind");
         }
         stage.dropped.record_loss(

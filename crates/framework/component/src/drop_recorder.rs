@@ -28,13 +28,13 @@ impl<S: Signal> DropRecorder<S> {
     #[must_use]
     pub fn new(setup: &Setup) -> Self {
         let tap = setup.tap().clone();
-        let counters: Vec<_> = S::ITEMS_BY_KIND.iter().map(|items| tap.drop_counter(items)).collect();
+        let counters: Vec<_> = S::ITEMS_BY_KIND.iter().map(|items| tap.drop_counter(items.name())).collect();
         let account = setup.metrics().account().clone();
         for (items, counter) in S::ITEMS_BY_KIND.iter().zip(counters.clone()) {
             let (start, read) = (counter.load(Ordering::Relaxed), move || counter.load(Ordering::Relaxed));
             account.follow(
                 format!("filtered {items}"),
-                AccountEntry::new(items, Fate::Filtered),
+                AccountEntry::new(items.name(), Fate::Filtered),
                 start,
                 read,
             );
@@ -51,7 +51,7 @@ impl<S: Signal> DropRecorder<S> {
 
     /// Counts lost items without publishing them.
     pub fn count_loss(&self, kind: S::Kind, items: usize, cause: LossCause) {
-        self.account.add(AccountEntry::lost(S::ITEMS_BY_KIND[S::kind_index(kind)], cause), items as u64);
+        self.account.add(AccountEntry::lost(S::items_of(kind).name(), cause), items as u64);
     }
 
     /// Counts and publishes data that a rule of the user drops.

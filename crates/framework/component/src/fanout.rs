@@ -56,7 +56,7 @@ impl<S: Signal> Fanout<S> {
     /// # Errors
     /// Fails if the metric names are already in use.
     pub fn new(receivers: Vec<Receiver<S>>, setup: &Setup) -> Result<Self, Error> {
-        let trackers = S::ITEMS_BY_KIND.iter().map(|items| setup.tap().tracker(items)).collect();
+        let trackers = S::ITEMS_BY_KIND.iter().map(|items| setup.tap().tracker(items.name())).collect();
 
         Self::with_trackers(receivers, trackers, setup)
     }
@@ -77,11 +77,11 @@ impl<S: Signal> Fanout<S> {
         let metrics = setup.metrics();
         let kinds = if receivers.is_empty() { &[] } else { S::ITEMS_BY_KIND };
         for items in kinds {
-            let counter = setup.tap().counter(items);
+            let counter = setup.tap().counter(items.name());
             let (start, read) = (counter.load(Ordering::Relaxed), move || counter.load(Ordering::Relaxed));
             metrics.account().follow(
                 format!("forwarded {items}"),
-                AccountEntry::new(items, Fate::Forwarded),
+                AccountEntry::new(items.name(), Fate::Forwarded),
                 start,
                 read,
             );
@@ -92,7 +92,7 @@ impl<S: Signal> Fanout<S> {
             owner: setup.id().into(),
             trackers,
             receivers,
-            forwarded_by_kind: kinds.iter().map(|items| setup.tap().counter(items)).collect(),
+            forwarded_by_kind: kinds.iter().map(|items| setup.tap().counter(items.name())).collect(),
             latency: metrics
                 .histogram(latency, "Write latency for sending to direct and indirect components")?,
             forwarded: metrics.counter(
@@ -101,7 +101,10 @@ impl<S: Signal> Fanout<S> {
             )?,
             rejected: metrics.counters(
                 rejected,
-                &format!("{} dropped because the downstream component had stopped.", capitalize(S::ITEMS)),
+                &format!(
+                    "{} dropped because the downstream component had stopped.",
+                    capitalize(S::ITEMS.name())
+                ),
                 &["receiver"],
             )?,
             debug_sink: DebugSink::Tap(setup.tap().clone()),
@@ -168,7 +171,7 @@ impl<S: Signal> Fanout<S> {
 
     /// Passes data to a receiver, and counts it if the receiver has ended or fails.
     fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) -> Outcome {
-        let items = S::ITEMS_BY_KIND[S::kind_index(S::kind(&data))];
+        let items = S::items_of(S::kind(&data)).name();
         drop_trace::deliver(|| {
             if !receiver.deliver(data) {
                 self.rejected.with_label_values(&[receiver.owner()]).inc_by(count);

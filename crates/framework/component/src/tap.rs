@@ -362,7 +362,7 @@ impl Tap {
             return;
         }
 
-        let kind = S::ITEMS_BY_KIND.get(S::kind_index(S::kind(data))).copied();
+        let kind = Some(S::items_of(S::kind(data)).name());
         let class = EventClass { outcomes, kind };
         if !self.has_budget(class) {
             return;

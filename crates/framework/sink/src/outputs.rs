@@ -31,7 +31,7 @@ impl Unqueued {
     }
 
     pub fn record<S: Owned>(&self, data: &S::OwnedData) {
-        let items = S::ITEMS_BY_KIND[S::kind_index(S::kind(data))];
+        let items = S::items_of(S::kind(data)).name();
         self.batches.inc();
         self.account.add(AccountEntry::lost(items, LossCause::Stopped), S::count(data) as u64);
     }

@@ -90,7 +90,11 @@ impl<S: Owned> ReplacementBuffer<S> {
         let State::Buffering { buffered, rows } = &mut *self.state.lock() else { return };
         let lost = std::mem::take(rows);
         if lost > 0 {
-            tracing::warn!(lost, unit = S::ITEMS, "dropped buffered data of an endpoint that never started");
+            tracing::warn!(
+                lost,
+                unit = S::ITEMS.name(),
+                "dropped buffered data of an endpoint that never started"
+            );
         }
 
         for (data, receipt) in buffered.drain(..).filter_map(Buffered::data) {
@@ -176,7 +180,7 @@ impl<S: Owned> QueueControl for ReplacementBuffer<S> {
 mod tests {
     use super::*;
     use model::Receipt;
-    use model::flow::{Samples, Signal};
+    use model::flow::{Items, Samples, Signal};
     use testkit::{MockQueue, samples};
 
     #[test]
@@ -202,7 +206,7 @@ mod tests {
 
     impl Signal for Tracked {
         const RECEIVER: &'static str = "TrackedReceiver";
-        const ITEMS: &'static str = "items";
+        const ITEMS: Items = Items::Samples;
         const FANOUT_METRICS: [&'static str; 3] = Samples::FANOUT_METRICS;
         type Data<'a> = Receipt;
         type Kind = ();

@@ -7,10 +7,12 @@
 
 mod capacity;
 mod downstream;
+mod items;
 mod visitor;
 
 pub use self::capacity::Capacity;
 pub use self::downstream::Downstream;
+pub use self::items::Items;
 pub use self::visitor::{
     BatchLimitGuard, BatchSettings, BatchTarget, Buffer, Exporter, Gate, MetadataPolicy, QueueControl,
     TenantKey, Visitor,
@@ -21,10 +23,10 @@ use crate::{Batch, Content, ItemRef};
 pub trait Signal: Sized + 'static {
     /// The name of the signal's receiver type in messages, such as `MetricsReceiver`.
     const RECEIVER: &'static str;
-    /// The name of the signal's items in messages, such as `samples`.
-    const ITEMS: &'static str;
-    /// The item name for each kind of the signal. The web UI counts the kinds separately.
-    const ITEMS_BY_KIND: &'static [&'static str] = &[Self::ITEMS];
+    /// What the signal's items are.
+    const ITEMS: Items;
+    /// The items of each kind of the signal. The web UI counts the kinds separately.
+    const ITEMS_BY_KIND: &'static [Items] = &[Self::ITEMS];
     /// The names of the fan-out metrics: latency, forwarded items, and items for receivers that have stopped.
     /// They match Alloy's names where Alloy has the metric.
     const FANOUT_METRICS: [&'static str; 3];
@@ -39,6 +41,11 @@ pub trait Signal: Sized + 'static {
     /// Returns the index of a kind in [`Signal::ITEMS_BY_KIND`].
     fn kind_index(_kind: Self::Kind) -> usize {
         0
+    }
+
+    /// Returns what the items of a kind are.
+    fn items_of(kind: Self::Kind) -> Items {
+        Self::ITEMS_BY_KIND[Self::kind_index(kind)]
     }
 
     /// Returns the number of samples, lines or other items.
@@ -121,7 +128,7 @@ pub struct Samples;
 
 impl Signal for Samples {
     const RECEIVER: &'static str = "MetricsReceiver";
-    const ITEMS: &'static str = "samples";
+    const ITEMS: Items = Items::Samples;
     const FANOUT_METRICS: [&'static str; 3] = [
         "prometheus_fanout_latency",
         "prometheus_forwarded_samples_total",

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use delivery::Payload;
 use model::Receipt;
 use model::SharedReceipts;
-use model::flow::{Owned, Signal};
+use model::flow::{Items, Owned, Signal};
 
 use super::codec::BlockCodec;
 use super::fragment::Fragment;
@@ -51,7 +51,7 @@ pub enum Blocks {}
 
 impl Signal for Blocks {
     const RECEIVER: &'static str = "Blocks";
-    const ITEMS: &'static str = "log entries";
+    const ITEMS: Items = Items::LogEntries;
     const FANOUT_METRICS: [&'static str; 3] = [""; 3]; // blocks never pass through a fanout
     type Data<'a> = SealedBlock;
     type Kind = ();

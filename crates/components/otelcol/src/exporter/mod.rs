@@ -225,7 +225,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
     }
 
     fn items(target: &Target) -> &'static str {
-        Otlp::ITEMS_BY_KIND[Otlp::kind_index(target.kind)]
+        Otlp::items_of(target.kind).name()
     }
 
     /// The path of a gRPC method is not part of the configured endpoint.

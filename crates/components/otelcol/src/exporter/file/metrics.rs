@@ -25,7 +25,7 @@ impl ItemCounters {
     /// Adds the counts to the account of the component.
     fn counting_as(self, fate: Fate, metrics: &MetricSet) -> Self {
         for (counter, items) in self.0.iter().zip(otlp::Otlp::ITEMS_BY_KIND) {
-            metrics.account().track(AccountEntry::new(items, fate), counter);
+            metrics.account().track(AccountEntry::new(items.name(), fate), counter);
         }
         self
     }
