@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::details::{Details, Exemplar};
 use crate::labels::LazyLabels;
 use crate::layout::Layout;
+use crate::receipt::Receipt;
 use crate::stale::STALE_NAN;
 
 /// The value of every row of an exemplar-only batch: a NaN that differs from the staleness marker and from
@@ -38,6 +39,9 @@ pub struct Batch {
     pub target: Option<Arc<ScrapedTarget>>,
     /// The slot of the scrape, or `None` if the samples were pushed. Disk queues do not store it.
     pub slot: Option<Slot>,
+    /// The receipt, which the component that stores or filters the samples acknowledges. That of a scrape is
+    /// untracked. A component that keeps or drops a clone of the batch must take the receipt out first.
+    pub receipt: Receipt,
 }
 
 /// The place of a scrape in its target's schedule. All batches of a scrape have the same slot, except for
@@ -106,6 +110,7 @@ impl Batch {
             live_layouts: None,
             target: None,
             slot: None,
+            receipt: Receipt::default(),
         }
     }
 

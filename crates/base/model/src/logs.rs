@@ -81,8 +81,12 @@ impl Signal for Logs {
         Some([before, one, after].map(|entries| Lines { entries, ..*lines }))
     }
 
-    fn discard_as_lost(lines: Lines<'_>) {
-        drop(lines.receipt.clone());
+    fn receipts<'a, 'b: 'a>(lines: &'a Lines<'b>) -> impl Iterator<Item = &'a Receipt> {
+        std::iter::once(lines.receipt)
+    }
+
+    fn take_receipt(lines: &mut Lines<'_>) -> Receipt {
+        lines.receipt.clone()
     }
 }
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::flow::{Items, Owned, Signal};
-use crate::{Content, ItemRef, Labels};
+use crate::{Content, ItemRef, Labels, Receipt};
 
 /// A profile. A clone shares its bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Profile {
     /// The time of receipt, in milliseconds since the epoch.
     pub time: i64,
@@ -21,6 +21,8 @@ pub struct Profile {
     pub body: Bytes,
     /// The request details for forwarding, if an SDK sent the profile to `/ingest`.
     pub upload: Option<Arc<Upload>>,
+    /// The receipt, which the component that stores or filters the profile acknowledges.
+    pub receipt: Receipt,
 }
 
 /// The details of an SDK's upload, other than its labels.
@@ -53,6 +55,14 @@ impl Signal for Profiles {
         let size = Content::Text(format!("{} bytes", profile.body.len()).into());
         std::iter::once(ItemRef::new(profile.time, profile.labels.iter(), &[], size))
     }
+
+    fn receipts<'a, 'b: 'a>(profile: &'a Profile) -> impl Iterator<Item = &'a Receipt> {
+        std::iter::once(&profile.receipt)
+    }
+
+    fn take_receipt(profile: &mut Profile) -> Receipt {
+        std::mem::take(&mut profile.receipt)
+    }
 }
 
 impl Owned for Profiles {
@@ -68,7 +78,7 @@ mod tests {
     fn profile_item_has_labels_and_size() {
         let labels = [("__name__", "memory"), ("service_name", "web")].into_iter().collect();
         let body = Bytes::from_static(b"\x1f\x8b");
-        let profile = Profile { time: 5, labels, id: "".into(), body, upload: None };
+        let profile = Profile { time: 5, labels, body, ..Profile::default() };
         let items: Vec<_> = Profiles::items(&profile).map(|item| item.to_item()).collect();
         assert_eq!((items.len(), items[0].time, items[0].labels.len()), (1, 5, 2));
         assert_eq!(items[0].text, "2 bytes");

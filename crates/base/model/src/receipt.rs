@@ -1,6 +1,5 @@
 //! Acknowledgements for sources that can resend their data.
 
-use std::cell::RefCell;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -11,7 +10,8 @@ use crate::throttle::{PauseGuard, Throttle, ThrottleHandle};
 ///
 /// Every component that stores part of the data holds a clone, and acknowledges it once that part is
 /// delivered, on disk, or dropped and counted. Dropping an unacknowledged clone reports the data as lost. A
-/// source that cannot resend uses [`Receipt::default`].
+/// source that cannot resend uses [`Receipt::default`], which is a null pointer and costs nothing to clone or
+/// drop. Data that is derived from other data carries the receipt of that input.
 #[derive(Clone, Default)]
 pub struct Receipt(Option<Arc<ReceiptState>>);
 
@@ -35,20 +35,6 @@ impl Rejection {
     /// A queue had no capacity for the data.
     pub fn overflow(message: impl Into<Arc<str>>) -> Self {
         Self { is_overflow: true, ..Self::new(503, message) }
-    }
-}
-
-thread_local! {
-    /// See [`Receipt::scope`].
-    static CURRENT: RefCell<Option<Arc<ReceiptState>>> = const { RefCell::new(None) };
-}
-
-/// Restores the receipt of the enclosing scope, also after a panic.
-struct ScopeGuard(Option<Arc<ReceiptState>>);
-
-impl Drop for ScopeGuard {
-    fn drop(&mut self) {
-        drop(CURRENT.replace(self.0.take()));
     }
 }
 
@@ -80,21 +66,6 @@ impl Receipt {
     /// without waiting.
     pub fn replayable(done: impl FnOnce(bool) + Send + Sync + 'static) -> Self {
         Self::with_callback(Source::Retains, Box::new(|is_safe, _| done(is_safe)))
-    }
-
-    /// Runs `forward` with this receipt as the [current](Receipt::current) one.
-    ///
-    /// Samples and profiles have no receipt of their own, and neither has data that a component derives from
-    /// its input. Forwarding is a synchronous call, so the scope reaches their queues past all transforms.
-    pub fn scope<T>(&self, forward: impl FnOnce() -> T) -> T {
-        let _guard = ScopeGuard(CURRENT.replace(self.0.clone()));
-        forward()
-    }
-
-    /// Returns a clone of the receipt in whose [scope](Receipt::scope) the caller runs, or an untracked one.
-    #[must_use]
-    pub fn current() -> Self {
-        Self(CURRENT.with_borrow(Clone::clone))
     }
 
     fn with_callback(source: Source, done: CompletionCallback) -> Self {

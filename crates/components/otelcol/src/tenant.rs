@@ -8,7 +8,7 @@ use std::sync::Arc;
 use component::Fanout;
 use hashbrown::HashMap;
 use model::Receipt;
-use model::flow::{Downstream as _, TenantKey};
+use model::flow::{Consume as _, Downstream as _, TenantKey};
 use otlp::{Kind, Origin, Otlp, Part, Telemetry};
 use parking_lot::Mutex;
 
@@ -52,11 +52,20 @@ impl Tenant {
         Part { bytes: request.into(), items, origin: self.0.clone(), ..Part::default() }
     }
 
-    /// Like [`Tenant::part`], for output that the sender of the current request waits for. Unless it is empty,
-    /// it must be passed on.
-    pub fn awaited_part(&self, request: impl Into<bytes::Bytes>, items: usize) -> Part {
-        let receipt = if items == 0 { Receipt::default() } else { Receipt::current() };
-        Part { receipt, ..self.part(request, items) }
+    /// Forwards an export request that is derived from the input of `receipt`. If it has no items, the input is
+    /// acknowledged.
+    pub fn forward_derived(
+        &self,
+        kind: Kind,
+        request: Vec<u8>,
+        items: usize,
+        receipt: Receipt,
+        next: &Fanout<Otlp>,
+    ) {
+        if items == 0 {
+            return receipt.acknowledge();
+        }
+        next.consume(Telemetry::from_part(kind, Part { receipt, ..self.part(request, items) }));
     }
 }
 

@@ -216,8 +216,11 @@ async fn accept_request(
                 Decoded { profiles: vec![profile], skipped: 0 }
             }
         };
-        let request = push_state
-            .forward((), key, |next, _| profiles.into_iter().for_each(|profile| next.consume(profile)))?;
+        let request = push_state.forward((), key, |next, receipt| {
+            for profile in profiles {
+                next.consume(Profile { receipt: receipt.clone(), ..profile });
+            }
+        })?;
         Ok((request, skipped))
     });
 
@@ -279,7 +282,7 @@ fn decode_push(headers: &HeaderMap, body: Bytes) -> Result<Decoded, Rejection> {
             labels: labels.clone(),
             id: sample.id.into(),
             body: sample.raw_profile,
-            upload: None,
+            ..Profile::default()
         }));
     }
     Ok(Decoded { profiles, skipped })
@@ -316,7 +319,7 @@ fn decode_ingest(query: &str, headers: &HeaderMap, body: Bytes) -> Result<Profil
     let name = name.ok_or_else(|| Rejection::Malformed("the query has no `name`".to_owned()))?;
     let labels = with_service(names::parse(&name).map_err(Rejection::Malformed)?);
     let upload = Upload { query: rest.join("&").into(), content_type: content_type(headers).into() };
-    Ok(Profile { time: now(), labels, id: "".into(), body, upload: Some(Arc::new(upload)) })
+    Ok(Profile { time: now(), labels, body, upload: Some(Arc::new(upload)), ..Profile::default() })
 }
 
 /// Sets `service_name` from `__name__`, or `app_name` if the service is already set, as Alloy does

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use component::{BuildError, Fanout, Footprint, RelabelRules, RuleBlock, Setup, Transform};
 use drop_report::{DropReporter, RuleFinder};
-use model::flow::Consume as _;
+use model::flow::{Consume as _, Signal as _};
 use model::profiles::{Profile, Profiles};
 use model::relabel::{NameScheme, Rules};
 use prometheus::IntCounter;
@@ -93,7 +93,8 @@ impl Transform for Relabel {
             {
                 self.drops.report(&rule);
             }
-            return self.dropped.inc();
+            self.dropped.inc();
+            return Profiles::acknowledge(profile);
         }
         self.forwarded.inc();
         next.consume(Profile { labels: labels.build(), ..profile });
@@ -104,7 +105,6 @@ impl Transform for Relabel {
 mod tests {
     use std::path::Path;
 
-    use bytes::Bytes;
     use component::Services;
     use model::Labels;
     use syntax::Scope;
@@ -130,8 +130,7 @@ mod tests {
         let next = Fanout::new(Vec::new(), &setup).unwrap();
         for labels in [&[("service_name", "noise")][..], &[("service_name", "web")], &[]] {
             let labels: Labels = labels.iter().copied().collect();
-            relabel
-                .apply(Profile { time: 0, labels, id: "".into(), body: Bytes::new(), upload: None }, &next);
+            relabel.apply(Profile { labels, ..Profile::default() }, &next);
         }
         let counts = [&relabel.processed, &relabel.forwarded, &relabel.dropped].map(IntCounter::get);
         assert_eq!(counts, [3, 2, 1]);

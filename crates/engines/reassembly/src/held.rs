@@ -56,11 +56,10 @@ impl<H> HeldRecord<H> {
         self.receipts.extend(receipts.into_iter().map(Receipt::unless_awaited).filter(Receipt::is_tracked));
     }
 
-    /// Removes all parts, and returns their text and their receipts. A sender that waits does so for the
-    /// records that its request completes.
+    /// Removes all parts, and returns their text and their receipts. Those of senders that wait are missing,
+    /// so the caller adds the receipt of the request that has completed the record.
     #[must_use]
     pub fn take(&mut self) -> (String, Vec<Receipt>) {
-        self.receipts.extend(Some(Receipt::current()).filter(Receipt::is_tracked));
         self.parts = 0;
         self.reservation = RecordReservation::default();
         (std::mem::take(&mut self.text), std::mem::take(&mut self.receipts))

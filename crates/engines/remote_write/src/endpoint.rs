@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use delivery::{DrainResult, Endpoint, OpenedDelivery, Payload as _, StartError, Status};
-use model::flow::{Consume, QueueControl as _, Samples, Visitor};
+use model::flow::{Consume, QueueControl as _, Samples, Signal as _, Visitor};
 use model::{Batch, Labels};
 use model::{Receipt, SharedReceipts};
 use parking_lot::Mutex;
@@ -253,8 +253,8 @@ impl EndpointInput {
         }
     }
 
-    /// Enqueues a batch, and returns its contents.
-    fn enqueue(&self, mut queued: QueuedBatch) -> Tally {
+    /// Enqueues a batch with a clone of `receipt`, and returns its contents.
+    fn enqueue(&self, mut queued: QueuedBatch, receipt: &Receipt) -> Tally {
         let batch = &queued.0;
         let latest_row_timestamp = batch.timestamps.as_ref().and_then(|all| all.iter().copied().max());
         let latest = latest_row_timestamp.unwrap_or(batch.timestamp);
@@ -265,7 +265,7 @@ impl EndpointInput {
             self.reporter.report_disabled_histograms(tally.histograms, advice);
         }
 
-        queued.1.receipts = SharedReceipts::new([Receipt::current()]);
+        queued.1.receipts = SharedReceipts::new([receipt.clone()]);
         queued.1.is_protected = queued.1.receipts.is_tracked();
         if queued.0.slot.is_some() && !QueuedBatch::is_pushed(queued.0.source) {
             self.endpoint.reserve_share_of_scrapes();
@@ -297,7 +297,7 @@ impl EndpointInput {
     }
 
     /// Enqueues one batch per tenant, and counts the series that write relabeling drops.
-    fn enqueue_by_tenant(&self, router: &Router, batch: Batch) {
+    fn enqueue_by_tenant(&self, router: &Router, batch: Batch, receipt: &Receipt) {
         let mut dropped = Tally::from_batch(&batch);
         let slot = batch.slot;
         let routed = router.route(batch, self.families.is_some());
@@ -306,7 +306,7 @@ impl EndpointInput {
         }
         for mut queued in routed.batches {
             queued.0.slot = slot;
-            dropped -= self.enqueue(queued);
+            dropped -= self.enqueue(queued, receipt);
         }
         let dropped = self.content.filter(dropped);
         self.metrics.count(dropped, |kind| &kind.received);
@@ -315,7 +315,10 @@ impl EndpointInput {
 }
 
 impl Consume<Samples> for EndpointInput {
-    fn consume(&self, batch: Batch) {
+    fn consume(&self, mut batch: Batch) {
+        // The queue clones and slices its batches, so their envelopes hold the receipt.
+        let receipt = Samples::take_receipt(&mut batch);
+
         if let Err(part) = validate_batch(&batch) {
             error!(
                 remote_name = &*self.endpoint.name,
@@ -323,15 +326,13 @@ impl Consume<Samples> for EndpointInput {
                 values = batch.values.len(),
                 %part, "dropping a batch that does not match its series layout"
             );
-            return;
+        } else if !batch.is_empty() {
+            match &self.router {
+                Some(router) => self.enqueue_by_tenant(router, batch, &receipt),
+                None => _ = self.enqueue(batch.into(), &receipt),
+            }
         }
-        if batch.is_empty() {
-            return;
-        }
-        match &self.router {
-            Some(router) => self.enqueue_by_tenant(router, batch),
-            None => _ = self.enqueue(batch.into()),
-        }
+        receipt.acknowledge();
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Weak};
 
 use delivery::{Endpoint, EnqueueError, Payload};
+use model::Receipt;
 use model::flow::{Capacity, QueueControl as _};
 
 /// Divides payloads among the queues of a component that partitions its data, such as a load balancer.
@@ -11,10 +12,11 @@ pub trait Router<P>: Send + Sync {
     fn has_capacity(&self) -> bool;
 
     /// Adds payloads to their queues, and blocks for a few seconds at most until they would survive a crash.
+    /// If the frame came with a `receipt`, the router may instead pass clones of it to the queues.
     ///
     /// # Errors
     /// Fails if a queue did not accept its share.
-    fn route(&self, payloads: Vec<P>) -> Result<(), EnqueueError>;
+    fn route(&self, payloads: Vec<P>, receipt: &Receipt) -> Result<(), EnqueueError>;
 }
 
 /// The queue or the queues of a receiver.
@@ -46,10 +48,10 @@ impl<P: Payload> Destination<P> {
         if has_capacity { Ok(()) } else { Err(EnqueueError::Full) }
     }
 
-    pub fn adopt(&self, payloads: Vec<P>) -> Result<(), EnqueueError> {
+    pub fn adopt(&self, payloads: Vec<P>, receipt: &Receipt) -> Result<(), EnqueueError> {
         match self {
             Self::Queue(queue) => queue.upgrade().ok_or(EnqueueError::Closed)?.adopt(payloads),
-            Self::Router(router) => router.route(payloads),
+            Self::Router(router) => router.route(payloads, receipt),
         }
     }
 }

@@ -83,7 +83,7 @@ impl<P: Payload> Receiver<P> {
         self.receive_with(frame, Receipt::default()).await
     }
 
-    /// Like [`Receiver::receive`], for a router that forwards the payloads in the scope of a `receipt`.
+    /// Like [`Receiver::receive`], for a router that forwards the payloads with a `receipt`.
     ///
     /// # Errors
     /// See [`ReceiveError`].
@@ -96,7 +96,7 @@ impl<P: Payload> Receiver<P> {
         let queue = self.destination.queue();
         let now = Instant::now();
         let result = attribution::spawn_blocking(move || {
-            let reply = receipt.scope(|| self.accept(&frame, now));
+            let reply = self.accept(&frame, &receipt, now);
             receipt.acknowledge();
             reply
         })
@@ -114,7 +114,7 @@ impl<P: Payload> Receiver<P> {
         Ok(reply)
     }
 
-    fn accept(&self, frame: &[u8], now: Instant) -> Result<Reply, ReceiveError> {
+    fn accept(&self, frame: &[u8], receipt: &Receipt, now: Instant) -> Result<Reply, ReceiveError> {
         let (id, records) = frame::split(frame).map_err(|error| self.reject(error))?;
 
         let mut streams = self.streams.lock();
@@ -123,7 +123,7 @@ impl<P: Payload> Receiver<P> {
         let mut stream = known.unwrap_or(Stream::new(id.stream, now));
         stream.active_at = now;
 
-        let reply = self.add_to_queue(&mut stream, id, records);
+        let reply = self.add_to_queue(&mut stream, id, records, receipt);
 
         streams.push_back(stream);
         enforce_limits(&mut streams);
@@ -135,6 +135,7 @@ impl<P: Payload> Receiver<P> {
         stream: &mut Stream<P::Codec>,
         id: FrameId,
         records: &[u8],
+        receipt: &Receipt,
     ) -> Result<Reply, ReceiveError> {
         if id.number < stream.next.number {
             return Ok(Reply::Accepted);
@@ -160,7 +161,7 @@ impl<P: Payload> Receiver<P> {
         stream.codec = Some(codec);
         self.adapter.admit(&mut payloads).map_err(|error| self.reject(error))?;
 
-        if let Err(error) = self.destination.adopt(payloads) {
+        if let Err(error) = self.destination.adopt(payloads, receipt) {
             return reply_to(error);
         }
 

@@ -154,6 +154,12 @@ impl Telemetry {
         self.parts
     }
 
+    /// Returns a receipt that covers all parts. They keep their own, through which each can still be rejected.
+    #[must_use]
+    pub fn clone_receipt(&self) -> Receipt {
+        Receipt::combine(Otlp::receipts(self).cloned())
+    }
+
     /// Adds a part.
     pub fn push(&mut self, part: Part) {
         self.parts.push(part);
@@ -211,6 +217,15 @@ impl Signal for Otlp {
         render::items(telemetry)
     }
 
+    fn receipts<'a, 'b: 'a>(telemetry: &'a Telemetry) -> impl Iterator<Item = &'a Receipt> {
+        telemetry.parts.iter().map(|part| &part.receipt)
+    }
+
+    fn take_receipt(telemetry: &mut Telemetry) -> Receipt {
+        Receipt::combine(telemetry.parts.iter_mut().map(|part| std::mem::take(&mut part.receipt)))
+    }
+
+    /// Saves the allocation of a combined receipt.
     fn acknowledge(telemetry: Telemetry) {
         telemetry.parts.into_iter().for_each(|part| part.receipt.acknowledge());
     }

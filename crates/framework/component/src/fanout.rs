@@ -172,11 +172,12 @@ impl<S: Signal> Fanout<S> {
     /// Passes data to a receiver, and counts it if the receiver has ended or fails.
     fn deliver(&self, receiver: &Receiver<S>, data: S::Data<'_>, count: u64) -> Outcome {
         let items = S::items_of(S::kind(&data)).name();
+        // Other sources can have a receipt only so that stages can pause them.
+        let is_sent_again = S::receipts(&data).all(|receipt| receipt.is_awaited() || receipt.is_replayable());
         drop_trace::deliver(|| {
             if !receiver.deliver(data) {
                 self.rejected.with_label_values(&[receiver.owner()]).inc_by(count);
-                // A source that tracks its data sends it again.
-                if !model::Receipt::current().is_tracked() {
+                if !is_sent_again {
                     self.account.add(AccountEntry::lost(items, LossCause::Stopped), count);
                 }
             }

@@ -55,7 +55,7 @@ pub struct PendingRequest {
 }
 
 impl Retries {
-    /// Calls `forward` with a receipt, and in its scope, unless an earlier attempt has forwarded the request.
+    /// Calls `forward` with a receipt, unless an earlier attempt has forwarded the request.
     pub fn forward(
         &self,
         key: RequestKey,
@@ -68,7 +68,7 @@ impl Retries {
         let acknowledgment = earlier.map(|(_, earlier)| earlier).unwrap_or_else(|| {
             let (receipt, acknowledgment) = Acknowledgment::new(policy);
             // A receiver that has just closed fails the request, even beside a full queue.
-            let ((), is_rejected) = component::detect_rejection(|| receipt.scope(|| forward(&receipt)));
+            let ((), is_rejected) = component::detect_rejection(|| forward(&receipt));
             if is_rejected {
                 return Acknowledgment::new(AckPolicy { has_full_queue: false, ..policy }).1;
             }
@@ -116,7 +116,7 @@ mod tests {
     const POLICY: AckPolicy = AckPolicy { has_full_queue: false, reports_rejections: false };
 
     fn push(retries: &Retries, body: &[u8], queue: &mut Vec<Receipt>) -> PendingRequest {
-        retries.forward(RequestKey::new((), body), POLICY, |_| queue.push(Receipt::current()))
+        retries.forward(RequestKey::new((), body), POLICY, |receipt| queue.push(receipt.clone()))
     }
 
     #[tokio::test(start_paused = true)]

@@ -31,23 +31,19 @@ enum State<S: Owned> {
 }
 
 enum Buffered<S: Owned> {
-    /// With the receipt in whose scope it arrived.
-    Data(S::OwnedData, Receipt),
+    Data(S::OwnedData),
     Pause(u64),
     Resume(u64),
 }
 
 impl<S: Owned> Buffered<S> {
-    fn data(self) -> Option<(S::OwnedData, Receipt)> {
-        if let Self::Data(data, receipt) = self { Some((data, receipt)) } else { None }
+    fn data(self) -> Option<S::OwnedData> {
+        if let Self::Data(data) = self { Some(data) } else { None }
     }
 
     fn replay(self, successor: &Arc<dyn Consume<S>>) {
         match self {
-            Self::Data(data, receipt) => {
-                receipt.scope(|| successor.consume(data));
-                receipt.acknowledge();
-            }
+            Self::Data(data) => successor.consume(data),
             Self::Pause(source) => for_each_queue(successor, |queue| queue.pause(source)),
             Self::Resume(source) => for_each_queue(successor, |queue| queue.resume(source)),
         }
@@ -76,17 +72,14 @@ impl<S: Owned> ReplacementBuffer<S> {
 
     /// Drops the data of an endpoint that was removed before it started, so that no source sends it again.
     pub(crate) fn abandon(&self) {
-        self.drop_data(|data, receipt| {
-            S::acknowledge(data);
-            receipt.acknowledge();
-        });
+        self.drop_data(|data| S::acknowledge(data));
     }
 
     fn is_overdue(&self) -> bool {
         self.created_at.elapsed() >= START_TIMEOUT
     }
 
-    fn drop_data(&self, dispose: fn(S::OwnedData, Receipt)) {
+    fn drop_data(&self, dispose: fn(S::OwnedData)) {
         let State::Buffering { buffered, rows } = &mut *self.state.lock() else { return };
         let lost = std::mem::take(rows);
         if lost > 0 {
@@ -97,9 +90,9 @@ impl<S: Owned> ReplacementBuffer<S> {
             );
         }
 
-        for (data, receipt) in buffered.drain(..).filter_map(Buffered::data) {
+        for data in buffered.drain(..).filter_map(Buffered::data) {
             self.dropped.record::<S>(&data);
-            dispose(data, receipt);
+            dispose(data);
         }
     }
 
@@ -121,29 +114,28 @@ fn for_each_queue<S: Owned>(successor: &Arc<dyn Consume<S>>, mut action: impl Fn
 /// send it again after a restart.
 impl<S: Owned> Drop for ReplacementBuffer<S> {
     fn drop(&mut self) {
-        self.drop_data(|data, _| S::discard_as_lost(data));
+        self.drop_data(|data| S::discard_as_lost(data));
     }
 }
 
 impl<S: Owned> Consume<S> for ReplacementBuffer<S> {
     fn consume(&self, data: S::OwnedData) {
         let count = S::count(&data);
-        let receipt = Receipt::current();
-        let is_futile = receipt.is_awaited() && self.is_overdue();
+        let is_futile = S::receipts(&data).any(Receipt::is_awaited) && self.is_overdue();
         match &mut *self.state.lock() {
             // As with a full queue, the source must not send the data to its other receivers again.
             State::Buffering { rows, .. } if is_futile || *rows + count > self.max_rows => {
                 self.dropped.record::<S>(&data);
-                receipt.reject(&Rejection::overflow("the endpoint has not started"));
+                let rejection = Rejection::overflow("the endpoint has not started");
+                S::receipts(&data).for_each(|receipt| receipt.reject(&rejection));
                 S::acknowledge(data);
             }
             State::Buffering { buffered, rows } => {
                 *rows += count;
-                buffered.push(Buffered::Data(data, receipt.clone()));
+                buffered.push(Buffered::Data(data));
             }
             State::Forwarding(successor) => successor.consume(data),
         }
-        receipt.acknowledge();
     }
 
     fn walk(&self, kind: S::Kind, visitor: &mut dyn Visitor) {
@@ -179,8 +171,8 @@ impl<S: Owned> QueueControl for ReplacementBuffer<S> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::Receipt;
-    use model::flow::{Items, Samples, Signal};
+    use model::Batch;
+    use model::flow::Samples;
     use testkit::{MockQueue, samples};
 
     #[test]
@@ -201,50 +193,25 @@ mod tests {
         assert_eq!(dropped.get(), 1, "no data remained in the buffer");
     }
 
-    /// A signal whose data is one item with a receipt.
-    struct Tracked;
-
-    impl Signal for Tracked {
-        const RECEIVER: &'static str = "TrackedReceiver";
-        const ITEMS: Items = Items::Samples;
-        const FANOUT_METRICS: [&'static str; 3] = Samples::FANOUT_METRICS;
-        type Data<'a> = Receipt;
-        type Kind = ();
-
-        fn kind(_: &Receipt) {}
-
-        fn count(_: &Receipt) -> usize {
-            1
-        }
-
-        fn acknowledge(receipt: Receipt) {
-            receipt.acknowledge();
-        }
-    }
-
-    impl Owned for Tracked {
-        const KINDS: &'static [()] = &[()];
-        type OwnedData = Receipt;
-    }
-
     #[test]
     fn source_repeats_buffered_data_only_after_the_component_has_stopped() {
         let results = Arc::new(Mutex::new(Vec::new()));
-        let receipt = || {
+        let tracked = || {
             let results = results.clone();
-            Receipt::new(move |is_acknowledged| results.lock().push(is_acknowledged))
+            let receipt = Receipt::new(move |is_acknowledged| results.lock().push(is_acknowledged));
+            Batch { receipt, ..samples(1, 1, &[0.0]) }
         };
         let dropped = Unqueued::new(&self_metrics::Metrics::detached()).unwrap();
-        let buffer = ReplacementBuffer::<Tracked>::new(1, dropped.clone());
+        let buffer = ReplacementBuffer::<Samples>::new(1, dropped.clone());
 
-        buffer.consume(receipt());
-        buffer.consume(receipt());
+        buffer.consume(tracked());
+        buffer.consume(tracked());
         assert_eq!(*results.lock(), [true], "the second item exceeds the limit");
 
         buffer.abandon();
         assert_eq!(*results.lock(), [true, true]);
 
-        buffer.consume(receipt());
+        buffer.consume(tracked());
         drop(buffer);
         assert_eq!(*results.lock(), [true, true, false]);
         assert_eq!(dropped.get(), 3);

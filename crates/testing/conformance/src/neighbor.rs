@@ -81,7 +81,9 @@ impl Consume<Otlp> for NeighborControl {
 }
 
 impl Consume<Samples> for NeighborControl {
-    fn consume(&self, _: Batch) {}
+    fn consume(&self, batch: Batch) {
+        self.accept(batch.receipt);
+    }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         visitor.gate(&self.gate());
@@ -89,7 +91,9 @@ impl Consume<Samples> for NeighborControl {
 }
 
 impl Consume<Profiles> for NeighborControl {
-    fn consume(&self, _: Profile) {}
+    fn consume(&self, profile: Profile) {
+        self.accept(profile.receipt);
+    }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
         visitor.gate(&self.gate());

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Capacity, Consume, QueueControl, Samples, Visitor};
+use model::flow::{Capacity, Consume, QueueControl, Samples, Signal as _, Visitor};
 use model::{Batch, LayoutBuilder};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -91,7 +91,8 @@ impl MockQueue {
 }
 
 impl Consume<Samples> for MockQueue {
-    fn consume(&self, batch: Batch) {
+    fn consume(&self, mut batch: Batch) {
+        Samples::take_receipt(&mut batch).acknowledge();
         let mut state = self.0.state.lock();
         if state.capacity.is_none_or(|capacity| capacity == Capacity::Available) {
             state.calls.push(format!("batch {}", batch.timestamp));

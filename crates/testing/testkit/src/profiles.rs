@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use model::flow::{Capacity, Consume, QueueControl, Visitor};
+use model::flow::{Capacity, Consume, QueueControl, Signal as _, Visitor};
 use model::profiles::{Profile, Profiles};
 use parking_lot::Mutex;
 
@@ -42,7 +42,8 @@ impl CollectedProfiles {
 }
 
 impl Consume<Profiles> for CollectedProfiles {
-    fn consume(&self, profile: Profile) {
+    fn consume(&self, mut profile: Profile) {
+        Profiles::take_receipt(&mut profile).acknowledge();
         if QueueControl::capacity(&self.queue) == Capacity::Available {
             self.profiles.lock().push(profile);
         }

@@ -3,7 +3,7 @@
 //!
 //! Transforms run in the caller's task. A source that can wait checks for capacity first. Forwarded data
 //! cannot be rejected for lack of capacity, so backpressure never delivers it twice to one of several
-//! receivers. Other failures reach the source through its [`Receipt`](crate::Receipt).
+//! receivers. Other failures reach the source through its [`Receipt`].
 
 mod capacity;
 mod downstream;
@@ -17,7 +17,7 @@ pub use self::visitor::{
     BatchLimitGuard, BatchSettings, BatchTarget, Buffer, Exporter, Gate, MetadataPolicy, QueueControl,
     TenantKey, Visitor,
 };
-use crate::{Batch, Content, ItemRef};
+use crate::{Batch, Content, ItemRef, Receipt};
 
 /// A type of data that components forward.
 pub trait Signal: Sized + 'static {
@@ -62,14 +62,21 @@ pub trait Signal: Sized + 'static {
         None
     }
 
-    /// Discards data that has no consumer, and acknowledges its receipts.
-    fn acknowledge(data: Self::Data<'_>) {
-        drop(data);
+    /// Iterates over the receipts that the data carries.
+    fn receipts<'a, 'b: 'a>(data: &'a Self::Data<'b>) -> impl Iterator<Item = &'a Receipt>;
+
+    /// Returns one receipt that covers all of the data, which can then be dropped without reporting a loss.
+    #[must_use]
+    fn take_receipt(data: &mut Self::Data<'_>) -> Receipt;
+
+    /// Discards data that needs no delivery, and acknowledges its receipts.
+    fn acknowledge(mut data: Self::Data<'_>) {
+        Self::take_receipt(&mut data).acknowledge();
     }
 
     /// Discards data that cannot be accepted now, and fails its receipts.
-    fn discard_as_lost(data: Self::Data<'_>) {
-        drop(data);
+    fn discard_as_lost(mut data: Self::Data<'_>) {
+        drop(Self::take_receipt(&mut data));
     }
 }
 
@@ -153,6 +160,14 @@ impl Signal for Samples {
             };
             ItemRef::new(time, series.iter(), &[], content)
         })
+    }
+
+    fn receipts<'a, 'b: 'a>(batch: &'a Batch) -> impl Iterator<Item = &'a Receipt> {
+        std::iter::once(&batch.receipt)
+    }
+
+    fn take_receipt(batch: &mut Batch) -> Receipt {
+        std::mem::take(&mut batch.receipt)
     }
 }
 

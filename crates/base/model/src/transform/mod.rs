@@ -10,6 +10,7 @@
 
 mod chunk;
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 
 use hashbrown::HashMap;
@@ -50,6 +51,7 @@ pub struct LayoutMapper {
     max_series: usize,
     state: Mutex<State>,
     merged: OnceLock<Labels>,
+    filtered: AtomicU64,
 }
 
 #[derive(Default)]
@@ -142,42 +144,68 @@ impl LayoutMapper {
     #[must_use]
     pub fn new(max_series: usize) -> Self {
         let state = State { sweep_chunks_at: MIN_SWEEP, sweep_layouts_at: MIN_SWEEP, ..State::default() };
-        Self { max_series, state: Mutex::new(state), merged: OnceLock::new() }
+        Self { max_series, state: Mutex::new(state), merged: OnceLock::new(), filtered: AtomicU64::new(0) }
     }
 
-    /// Returns the edited batch, or `None` if no series remain. `edit` must be deterministic: if the rules
-    /// change, [`clear`](Self::clear) the mapper or create a new one.
+    /// Returns the edited batch. If no series remain, acknowledges it and returns `None`. `edit` must be
+    /// deterministic: if the rules change, [`clear`](Self::clear) the mapper or create a new one.
     pub fn map(&self, mut batch: Batch, edit: &mut Edit<'_>) -> Option<Batch> {
-        if let Some(live_layouts) = batch.live_layouts.take() {
-            return self.map_markers(batch, &live_layouts, edit);
+        let receipt = std::mem::take(&mut batch.receipt);
+        let rows = batch.len();
+        let mapped = match batch.live_layouts.take() {
+            Some(live_layouts) => self.map_markers(batch, &live_layouts, edit).map(|markers| (markers, 0)),
+            None => self.map_samples(batch, edit),
+        };
+
+        let filtered = rows - mapped.as_ref().map_or(0, |(batch, merged)| batch.len() + merged);
+        if filtered > 0 {
+            self.filtered.fetch_add(filtered as u64, Ordering::Relaxed);
         }
+
+        let Some((batch, _)) = mapped else {
+            receipt.acknowledge();
+            return None;
+        };
+        Some(Batch { receipt, ..batch })
+    }
+
+    /// Edits samples. Also returns how many of them count as [merged](MapperStats::merged).
+    fn map_samples(&self, batch: Batch, edit: &mut Edit<'_>) -> Option<(Batch, usize)> {
         let mapped = self.mapped(&batch.layout, edit);
         let batch = mapped.gather_rows(batch)?;
         let Some(duplicates) = mapped.layout.duplicates().filter(|_| !mapped.unchanged) else {
-            return Some(batch);
+            return Some((batch, 0));
         };
         let redundant = duplicates.redundant_rows(batch.timestamps.as_deref());
         if redundant.is_empty() {
-            return Some(batch);
+            return Some((batch, 0));
         }
-        self.record_merged(duplicates, &redundant, &batch.values, &mapped.layout);
+        let merged = self.record_merged(duplicates, &redundant, &batch.values, &mapped.layout);
         let layout = if redundant.len() == duplicates.rows.len() {
             duplicates.unique.clone()
         } else {
             mapped.layout.without_rows(&redundant)
         };
-        Some(batch.without_rows(&redundant, layout))
+        Some((batch.without_rows(&redundant, layout), merged))
     }
 
-    /// Counts dropped duplicates whose value differs from that of the retained sample.
-    fn record_merged(&self, duplicates: &DuplicateRows, redundant: &[u32], values: &[f64], layout: &Layout) {
+    /// Counts dropped duplicates whose value differs from that of the retained sample, and returns their number.
+    fn record_merged(
+        &self,
+        duplicates: &DuplicateRows,
+        redundant: &[u32],
+        values: &[f64],
+        layout: &Layout,
+    ) -> usize {
         let conflicts = || duplicates.conflicts(values).filter(|row| redundant.binary_search(row).is_ok());
-        if let Some(first) = conflicts().next() {
-            self.state().stats.merged += conflicts().count() as u64;
-            self.merged.get_or_init(|| {
-                layout.iter().nth(first as usize).map(|series| series.to_labels()).unwrap_or_default()
-            });
-        }
+        let Some(first) = conflicts().next() else { return 0 };
+
+        let merged = conflicts().count();
+        self.state().stats.merged += merged as u64;
+        self.merged.get_or_init(|| {
+            layout.iter().nth(first as usize).map(|series| series.to_labels()).unwrap_or_default()
+        });
+        merged
     }
 
     /// Edits staleness markers, and drops those of series that equal a `live_layouts` series after the edit.
@@ -208,6 +236,12 @@ impl LayoutMapper {
     #[must_use]
     pub fn merged(&self) -> Option<&Labels> {
         self.merged.get()
+    }
+
+    /// Returns the number of samples that were removed, other than the [merged](MapperStats::merged) ones.
+    #[must_use]
+    pub fn filtered(&self) -> u64 {
+        self.filtered.load(Ordering::Relaxed)
     }
 
     /// Returns the statistics.

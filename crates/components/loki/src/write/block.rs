@@ -62,8 +62,12 @@ impl Signal for Blocks {
         block.content.entries as usize
     }
 
-    fn acknowledge(block: SealedBlock) {
-        block.receipts.into_iter().for_each(Receipt::acknowledge);
+    fn receipts<'a, 'b: 'a>(block: &'a SealedBlock) -> impl Iterator<Item = &'a Receipt> {
+        block.receipts.iter()
+    }
+
+    fn take_receipt(block: &mut SealedBlock) -> Receipt {
+        Receipt::combine(std::mem::take(&mut block.receipts))
     }
 }
 

@@ -11,7 +11,7 @@ use reassembly::{
 use syntax::{Block, ByteSize};
 
 use super::formats::{parse_time, substring};
-use super::row::Row;
+use super::row::{HeldReceipts, Row};
 use super::stage::{BuildContext, Stage, TICK_INTERVAL, forward_owned};
 use super::warning::Warning;
 
@@ -134,7 +134,7 @@ impl Stage for CriStage {
 
     fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(&mut Row<'a>)) {
         let released = self.joiner.lock().release(scope, &self.rules);
-        self.forward(released, next);
+        self.forward(released, &HeldReceipts::default(), next);
     }
 
     fn tick_interval(&self) -> Option<Duration> {
@@ -164,13 +164,14 @@ impl CriStage {
             return next(row);
         }
 
+        let senders = row.waiting_senders();
         let (head, text, receipts) = row.take().into_parts();
         let text = self.truncate(text.into_owned(), held_len.unwrap_or(0));
         let part = LinePart { head_bytes: head.memory_size(), head, text, is_partial, receipts };
         let released = joiner.push(key, part, &self.rules);
 
         drop(joiner);
-        self.forward(released, next);
+        self.forward(released, &senders, next);
     }
 
     /// Shortens a part so that its line, which has `held_len` bytes so far, fits `max_partial_line_size`.
@@ -185,7 +186,12 @@ impl CriStage {
         part
     }
 
-    fn forward<'a>(&self, lines: Vec<JoinedLine<Row<'static>>>, next: &mut dyn FnMut(&mut Row<'a>)) {
+    fn forward<'a>(
+        &self,
+        lines: Vec<JoinedLine<Row<'static>>>,
+        senders: &HeldReceipts,
+        next: &mut dyn FnMut(&mut Row<'a>),
+    ) {
         for line in lines {
             match line.end {
                 LineEnd::Complete | LineEnd::Flushed => {}
@@ -194,7 +200,7 @@ impl CriStage {
                 LineEnd::OutOfMemory => self.out_of_memory.add(1),
                 LineEnd::TimedOut => self.timed_out.add(1),
             }
-            forward_owned(line.head.with_parts(line.text, line.receipts), next);
+            forward_owned(line.head.with_parts(line.text, line.receipts).awaited_by(senders), next);
         }
     }
 }

@@ -91,6 +91,7 @@ impl Stage for MultilineStage {
     fn run<'a>(&'a self, row: &mut Row<'a>, next: &mut dyn FnMut(&mut Row<'a>)) {
         let is_first = self.first_line.is_match(&row.line);
         let key = row.labels.stream_key();
+        let senders = row.waiting_senders();
         let mut completed = Vec::new();
         let mut records = self.pending.lock();
 
@@ -111,7 +112,7 @@ impl Stage for MultilineStage {
 
         self.apply_limits(&mut records, key, &mut completed);
         drop(records);
-        completed.into_iter().for_each(|row| forward_owned(row, next));
+        completed.into_iter().for_each(|row| forward_owned(row.awaited_by(&senders), next));
     }
 
     fn release<'a>(&'a self, scope: ReleaseScope, next: &mut dyn FnMut(&mut Row<'a>)) {

@@ -218,6 +218,20 @@ impl<'a> Row<'a> {
         self
     }
 
+    /// Returns the receipts of the senders that wait for the row. They do not wait for a held record, but for
+    /// the records that their row completes.
+    pub fn waiting_senders(&self) -> HeldReceipts {
+        HeldReceipts(self.origin.receipts().iter().filter(|receipt| receipt.is_awaited()).cloned().collect())
+    }
+
+    /// Makes `senders` wait for a completed record.
+    pub fn awaited_by(mut self, senders: &HeldReceipts) -> Self {
+        let mut held = self.origin.into_held();
+        held.0.extend_from_slice(&senders.0);
+        self.origin = Origin::Held(held);
+        self
+    }
+
     /// The approximate memory that the row occupies while a stage buffers it.
     pub fn memory_size(&self) -> usize {
         size_of::<Self>()

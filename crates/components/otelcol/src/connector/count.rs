@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use component::{BuildError, Fanout, Setup, Transform};
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, TimeRange};
 use otlp::{Attributes, Entry, Kind, MetricKind, Otlp, Telemetry, Temporality};
 use ottl::{Context, Scratch};
@@ -184,10 +184,7 @@ impl Count {
             points += table.values().map(BTreeMap::len).sum::<usize>();
             write(counts, &table, &mut out);
         }
-        Otlp::acknowledge(telemetry);
-        if points > 0 {
-            next.consume(Telemetry::from_part(Kind::Metrics, tenant.awaited_part(out, points)));
-        }
+        tenant.forward_derived(Kind::Metrics, out, points, Otlp::take_receipt(&mut telemetry), next);
     }
 
     fn count(

@@ -3,7 +3,7 @@
 use std::sync::Once;
 
 use component::{BuildError, Fanout, Setup, Transform};
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Signal as _;
 use otlp::{
     Attributes, Kind, LogRecord, Otlp, RequestWriter, Resource, ScopeGroupWriter, Span, StatusCode,
     Telemetry, Value,
@@ -117,7 +117,7 @@ impl Transform for SpanLogs {
 }
 
 impl SpanLogs {
-    fn convert(&self, tenant: &Tenant, telemetry: Telemetry, next: &Fanout<Otlp>) {
+    fn convert(&self, tenant: &Tenant, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
         let (mut out, mut lines) = (Vec::new(), 0);
         let (limit, mut dropped) = (expansion::connector_limit(telemetry.len()), 0);
         for group in telemetry.resources() {
@@ -156,10 +156,7 @@ impl SpanLogs {
                 );
             });
         }
-        if lines > 0 {
-            next.consume(Telemetry::from_part(Kind::Logs, tenant.awaited_part(out, lines)));
-        }
-        Otlp::acknowledge(telemetry);
+        tenant.forward_derived(Kind::Logs, out, lines, Otlp::take_receipt(&mut telemetry), next);
     }
 
     /// Calls `write` for each log line that a span produces.

@@ -99,7 +99,7 @@ impl Bridge for Loki {
             self.entries.inc_by(part.items as u64);
             EntryBatch::for_each_batch(part.content(), &self.resource_labels, &mut |batch| {
                 self.processed.inc_by(batch.lines.len() as u64);
-                part.receipt.scope(|| batch.send(&part.receipt, next));
+                batch.send(&part.receipt, next);
             });
             part.receipt.acknowledge();
         }

@@ -42,7 +42,7 @@ impl sink::BacklogRouter<QueuedTelemetry> for PeerBacklogRouter {
         self.router.all_have_capacity(self.kind)
     }
 
-    fn route(&self, payloads: Vec<QueuedTelemetry>) -> Result<(), EnqueueError> {
+    fn route(&self, payloads: Vec<QueuedTelemetry>, _: &Receipt) -> Result<(), EnqueueError> {
         // Queues hold a replayable receipt until the data is delivered or on disk, whatever their settings.
         let (result_tx, result_rx) = mpsc::channel();
         let receipt = Receipt::replayable(move |is_acknowledged| {

@@ -241,7 +241,7 @@ fn send_with_receipt<T: Transform<Signal = Otlp>>(settings: &str, kind: Kind) ->
     let receipt = Receipt::awaited(move |is_acknowledged, _| {
         let _is_awaited = sender.send(is_acknowledged).is_ok();
     });
-    receipt.scope(|| processor.input().consume(telemetry(kind, 1).with_origin_and_receipt(None, &receipt)));
+    processor.input().consume(telemetry(kind, 1).with_origin_and_receipt(None, &receipt));
     receipt.acknowledge();
     let accepted = queue.0.lock().accepted;
     (outcome.try_recv() == Ok(true), accepted)
@@ -291,7 +291,7 @@ async fn count_and_spanlogs_report_the_loss_of_their_output() {
     for connector in [count, spanlogs] {
         let (sender, mut outcome) = oneshot::channel();
         let receipt = Receipt::awaited(move |is_acknowledged, _| sender.send(is_acknowledged).unwrap());
-        receipt.scope(|| connector.input().consume(telemetry(Kind::Traces, 1)));
+        connector.input().consume(telemetry(Kind::Traces, 1).with_origin_and_receipt(None, &receipt));
         receipt.acknowledge();
         assert_eq!(outcome.try_recv(), Ok(false));
     }

@@ -8,7 +8,7 @@ use aggregate::{Aggregator, KeySharing, PeerProcess};
 use arc_swap::ArcSwap;
 use cluster::{Clock, Cluster, Peer, State};
 use component::Fanout;
-use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
+use model::flow::{Consume, CopyCost, Downstream as _, Samples, Signal as _, Visitor};
 use model::source_state::{SourceId, SourceState, StateRole};
 use model::{Batch, Slot};
 use parking_lot::{Mutex, MutexGuard};
@@ -147,6 +147,9 @@ pub(super) struct Input(pub(super) Arc<Shared>);
 impl Consume<Samples> for Input {
     fn consume(&self, mut batch: Batch) {
         let shared = &*self.0;
+        // The aggregates are written later, so only the output of this call carries the receipt.
+        let receipt = Samples::take_receipt(&mut batch);
+
         // The first scrape after a takeover can precede the next tick.
         if batch.slot.is_some_and(|slot| slot.is_assigned && slot.previous_scrape.is_none()) {
             shared.follow_lost_nodes();
@@ -164,10 +167,10 @@ impl Consume<Samples> for Input {
         drop(aggregator);
 
         // Once a limit has had samples of a target, it drops the markers of those that it does not know.
-        shared.forward(outputs);
-        if let Some(remainder) = rules.remainder(batch) {
-            shared.next.load().consume(remainder);
-        }
+        let forward = |output| shared.next.load().consume(Batch { receipt: receipt.clone(), ..output });
+        outputs.into_iter().for_each(forward);
+        rules.remainder(batch).into_iter().for_each(forward);
+        receipt.acknowledge();
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {

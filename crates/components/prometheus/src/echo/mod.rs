@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use component::{BuildError, Component, Context, Event, Inbox, MetricsReceiver, RunError, Setup};
 use go_compat::float::Decimal;
-use model::flow::{Consume, Samples, Visitor};
+use model::flow::{Consume, Samples, Signal as _, Visitor};
 use model::labels::METRIC_NAME;
 use model::{Batch, MetricType};
 use syntax::Block;
@@ -103,7 +103,10 @@ impl Component for Echo {
 struct EchoInput(Inbox<Batch>);
 
 impl Consume<Samples> for EchoInput {
-    fn consume(&self, batch: Batch) {
+    fn consume(&self, mut batch: Batch) {
+        // No source waits for a log message.
+        Samples::take_receipt(&mut batch).acknowledge();
+
         // The text formats cannot represent an exemplar without a sample.
         if !batch.is_exemplars_only() {
             self.0.push(batch);

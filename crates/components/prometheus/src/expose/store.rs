@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use component::{BuildError, IdleEviction, Setup, StateCharge, StateLimit};
 use memory::Budget;
-use model::flow::{Consume, Samples, Visitor};
+use model::flow::{Consume, Samples, Signal as _, Visitor};
 use model::stale::is_stale;
 use model::{Batch, Exemplar, SeriesRef};
 use parking_lot::Mutex;
@@ -242,6 +242,7 @@ pub(super) struct Input(pub(super) Arc<Store>);
 impl Consume<Samples> for Input {
     fn consume(&self, batch: Batch) {
         self.0.insert(&batch);
+        Samples::acknowledge(batch);
     }
 
     fn walk(&self, (): (), _visitor: &mut dyn Visitor) {}

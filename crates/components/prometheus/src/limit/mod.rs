@@ -36,7 +36,7 @@ use component::{
     TapEvent,
 };
 use model::Batch;
-use model::flow::{Capacity, Consume, CopyCost, Samples, Visitor};
+use model::flow::{Capacity, Consume, CopyCost, Samples, Signal as _, Visitor};
 use model::source_state::SourceId;
 use tokio::time::Instant;
 
@@ -317,7 +317,7 @@ impl Consume<Samples> for Input {
         }
         match rejection {
             None => stage.next.consume(batch),
-            Some(rejection) if rejection.layout.is_empty() => {}
+            Some(rejection) if rejection.layout.is_empty() => Samples::acknowledge(batch),
             Some(rejection) => stage.next.consume(batch.without_rows(&rejection.rows, rejection.layout)),
         }
     }

@@ -8,6 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use bytes::Bytes;
 use http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use model::Batch;
 use model::flow::Consume as _;
 use net::server::{Reply, RequestBody};
 use push_source::{ACK_TIMEOUT, PendingRequest, RequestKey};
@@ -122,8 +123,9 @@ fn decode_and_forward(
     let decoded = component.decoder.load().decode(body, compression, version, now_ms(), &mut rejections);
     let DecodedRequest { batches, samples, histograms, exemplars, dropped_exemplars } =
         decoded.map_err(|rejected| Rejection::Malformed(rejected.0))?;
-    let request =
-        server.forward((), key, |next, _| batches.into_iter().for_each(|batch| next.consume(batch)))?;
+    let request = server.forward((), key, |next, receipt| {
+        batches.into_iter().for_each(|batch| next.consume(Batch { receipt: receipt.clone(), ..batch }));
+    })?;
 
     let rejected = (rejections.count > 0).then_some(rejections.samples);
     let written = WrittenCounts { samples, histograms, exemplars, rejected };

@@ -20,7 +20,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use component::{BuildError, Footprint, MetricsReceiver, RuleBlock, Setup, UnstableFeature};
 use model::Batch;
-use model::flow::{Consume, Samples, Visitor};
+use model::flow::{Consume, Samples, Signal as _, Visitor};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
     BufferConfig, Config, Content, DeadLetters, Delivery, DrainResult, MetadataConfig, Metrics, Payload as _,
@@ -409,7 +409,8 @@ struct LocalInput {
 }
 
 impl Consume<Samples> for LocalInput {
-    fn consume(&self, batch: Batch) {
+    fn consume(&self, mut batch: Batch) {
+        let receipt = Samples::take_receipt(&mut batch);
         if !batch.is_exemplars_only() {
             self.series.record(&batch.layout);
 
@@ -418,7 +419,7 @@ impl Consume<Samples> for LocalInput {
             self.sent.record(pushed.as_ref().unwrap_or(&batch));
             self.moved.iter().for_each(|moved| moved.record(&batch));
         }
-        self.outputs.consume(batch);
+        self.outputs.consume(Batch { receipt, ..batch });
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {

@@ -87,6 +87,23 @@ fn endpoint(url: &str) -> String {
 }
 
 #[tokio::test]
+async fn pushed_samples_are_acknowledged_when_every_queue_has_stored_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let by_tenant =
+        "endpoint {\nurl = \"http://127.0.0.1:1/b\"\ntenant {\nlabel = \"team\"\ndefault = \"none\"\n}\n}\n";
+    let source = endpoint("http://127.0.0.1:1/a") + by_tenant;
+    let (_component, exports) =
+        WriterComponent::<RemoteWrite>::build(arguments(&source), &setup(dir.path())).unwrap();
+
+    let (sender, result) = tokio::sync::oneshot::channel();
+    let receipt = model::Receipt::awaited(move |is_safe, rejection| drop(sender.send((is_safe, rejection))));
+    let batch = testkit::samples(remote_write::FIRST_PUSH_SOURCE, 1_763_637_480_123, &[1.0]);
+    exports.receiver.consume(Batch { receipt, ..batch });
+
+    assert_eq!(result.await.unwrap(), (true, None));
+}
+
+#[tokio::test]
 async fn queue_follows_endpoint_url_or_name_change() {
     let dir = tempfile::tempdir().unwrap();
     let (wrong, right) = ("http://127.0.0.1:1/wrong", "http://127.0.0.1:1/right");

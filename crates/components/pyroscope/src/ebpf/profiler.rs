@@ -248,10 +248,8 @@ impl Profiler {
         let mut profiles = Vec::new();
         let mut finish = |labels: &Labels, recorder: &mut Recorder| {
             if let Some((body, samples)) = recorder.finish(start, duration) {
-                profiles.push((
-                    Profile { time, labels: labels.clone(), id: "".into(), body, upload: None },
-                    samples,
-                ));
+                profiles
+                    .push((Profile { time, labels: labels.clone(), body, ..Profile::default() }, samples));
             }
         };
         for process in self.processes.values_mut() {

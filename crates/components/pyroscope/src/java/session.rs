@@ -160,7 +160,7 @@ impl Session {
             let mut labels = labels.to_builder();
             labels.set(NAME, kind.name());
             let body = builder.finish(self.started.0, duration);
-            profiles.push(Profile { time, labels: labels.build(), id: "".into(), body, upload: None });
+            profiles.push(Profile { time, labels: labels.build(), body, ..Profile::default() });
         }
         Ok(profiles)
     }

@@ -169,7 +169,7 @@ impl Scraper {
             let Some(delta) = delta.await.map_err(|error| error.to_string())?? else { return Ok(()) };
             delta
         };
-        let profile = Profile { time, labels: self.spec.labels.clone(), id: "".into(), body, upload: None };
+        let profile = Profile { time, labels: self.spec.labels.clone(), body, ..Profile::default() };
         let sent = self.shared.next.load().send(profile).inspect_err(|_| self.shared.dropped.inc());
         sent.map_err(|capacity| format!("the profile was dropped: {capacity}").into())
     }

@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use delivery::{Codec, MalformedRecord, Payload, RecordHeader, Records};
+use model::SharedReceipts;
 use model::profiles::{Profile, Upload};
-use model::{Receipt, SharedReceipts};
 use prost::Message as _;
 
 use crate::messages::{Label, PushRequest, Sample, Series};
@@ -50,7 +50,8 @@ pub(super) struct Content {
 }
 
 impl From<Profile> for QueuedProfile {
-    fn from(profile: Profile) -> Self {
+    fn from(mut profile: Profile) -> Self {
+        let receipts = SharedReceipts::new([std::mem::take(&mut profile.receipt)]);
         let (source, time) = (profile.labels.stable_hash(), profile.time);
         let (upload, body) = match &profile.upload {
             Some(upload) => {
@@ -62,7 +63,6 @@ impl From<Profile> for QueuedProfile {
             }
             None => (None, encode_push_request(profile)),
         };
-        let receipts = SharedReceipts::new([Receipt::current()]);
         Self(Arc::new(Content { source, time, upload, body, receipts }))
     }
 }
@@ -182,7 +182,14 @@ mod tests {
     fn profile(upload: Option<Upload>) -> Profile {
         let labels = [("__name__", "app"), ("env", "a&b")].into_iter().collect();
         let upload = upload.map(Arc::new);
-        Profile { time: 7, labels, id: "id".into(), body: Bytes::from_static(b"pprof"), upload }
+        Profile {
+            time: 7,
+            labels,
+            id: "id".into(),
+            body: Bytes::from_static(b"pprof"),
+            upload,
+            ..Profile::default()
+        }
     }
 
     #[test]

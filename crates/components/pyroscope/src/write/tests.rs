@@ -32,7 +32,14 @@ fn write(dir: &Path, url: &str, extra: &str) -> (WriterComponent<Write>, Profile
 
 fn profile(labels: &[(&str, &str)], upload: Option<Upload>) -> Profile {
     let (labels, upload) = (labels.iter().copied().collect(), upload.map(Arc::new));
-    Profile { time: 1, labels, id: "id".into(), body: Bytes::from_static(b"pprof"), upload }
+    Profile {
+        time: 1,
+        labels,
+        id: "id".into(),
+        body: Bytes::from_static(b"pprof"),
+        upload,
+        ..Profile::default()
+    }
 }
 
 #[tokio::test]

@@ -19,8 +19,7 @@ async fn push(delivery: &Delivery, batch: Batch) -> Duration {
     let receipt = Receipt::awaited(move |is_safe, rejection| drop(sender.send((is_safe, rejection))));
     let started = Instant::now();
 
-    receipt.scope(|| delivery.consumer().consume(batch));
-    receipt.acknowledge();
+    delivery.consumer().consume(Batch { receipt, ..batch });
     assert_eq!(result.await.unwrap(), (true, None));
     started.elapsed()
 }

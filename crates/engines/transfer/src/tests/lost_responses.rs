@@ -15,7 +15,7 @@ impl Router<Point> for Adopted {
         true
     }
 
-    fn route(&self, points: Vec<Point>) -> Result<(), EnqueueError> {
+    fn route(&self, points: Vec<Point>, _: &model::Receipt) -> Result<(), EnqueueError> {
         self.0.lock().extend(points.iter().map(|point| point.0));
         Ok(())
     }

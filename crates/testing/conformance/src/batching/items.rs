@@ -223,7 +223,7 @@ impl Item {
             labels: self.labels("process_cpu"),
             id: self.id().into(),
             body: Bytes::from(self.text.clone()),
-            upload: None,
+            ..Profile::default()
         }
     }
 

@@ -99,6 +99,7 @@ impl Consume<Logs> for Recording {
 impl Consume<Samples> for Recording {
     fn consume(&self, batch: Batch) {
         self.record_all::<Samples>(&batch);
+        Samples::acknowledge(batch);
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
@@ -109,6 +110,7 @@ impl Consume<Samples> for Recording {
 impl Consume<Profiles> for Recording {
     fn consume(&self, profile: Profile) {
         self.record_all::<Profiles>(&profile);
+        Profiles::acknowledge(profile);
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {

@@ -336,9 +336,8 @@ impl Payload {
         self.markers.into_iter().map(move |marker| Profile {
             time: self.time,
             labels: [("__name__", "cpu"), ("service_name", &*service)].into_iter().collect(),
-            id: "".into(),
             body: marker.into(),
-            upload: None,
+            ..Profile::default()
         })
     }
 

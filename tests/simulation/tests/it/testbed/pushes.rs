@@ -103,7 +103,7 @@ impl Pushes {
                     Protocol::Otlp => (hash((sender.name, instance)), 0),
                 };
                 let batch = Batch::new(source, layout.clone(), now_ms() - age, [now_ms() as f64]);
-                receipt.scope(|| entrance.next.consume(batch));
+                entrance.next.consume(Batch { receipt: receipt.clone(), ..batch });
             }
             receipt.acknowledge();
             if sender.protocol == Protocol::RemoteWrite {

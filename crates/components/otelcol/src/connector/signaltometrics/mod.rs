@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use component::{BuildError, Fanout, Setup, Transform};
-use model::flow::{Consume as _, Signal as _};
+use model::flow::Signal as _;
 use otlp::encode::{self, EncodedAttributes, Histogram, Number, TimeRange};
 use otlp::{Entry, Kind, Level, MetricKind, Otlp, Resource, Telemetry, Temporality, Value};
 use ottl::Scratch;
@@ -111,18 +111,14 @@ impl Transform for SignalToMetrics {
         }
 
         for (tenant, telemetry) in self.tenant_keys.split(telemetry, Kind::Metrics, next) {
+            let receipt = telemetry.clone_receipt();
             let mut table = Table::default();
             for unit in failure_units(telemetry, self.error_mode) {
                 self.add_unit(definitions, unit, &mut table);
             }
 
             let points: usize = table.points.iter().flat_map(BTreeMap::values).map(BTreeMap::len).sum();
-            if points > 0 {
-                next.consume(Telemetry::from_part(
-                    Kind::Metrics,
-                    tenant.awaited_part(table.encode(definitions), points),
-                ));
-            }
+            tenant.forward_derived(Kind::Metrics, table.encode(definitions), points, receipt, next);
         }
     }
 }

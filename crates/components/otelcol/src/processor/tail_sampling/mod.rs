@@ -198,13 +198,10 @@ impl Transform for TailSampling {
             return next.consume(telemetry);
         }
 
-        for (tenant, telemetry) in self.tenant_keys.split(telemetry, Kind::Traces, next) {
-            let late = self.buffer_spans(&tenant, &telemetry, Arrival::New(Instant::now()), next);
-            // Clients time out long before the decision, so they cannot wait for it.
-            Otlp::acknowledge(telemetry);
-            if !late.is_empty() {
-                next.consume(late);
-            }
+        for (tenant, mut telemetry) in self.tenant_keys.split(telemetry, Kind::Traces, next) {
+            let (late, spans) = self.buffer_spans(&tenant, &telemetry, Arrival::New(Instant::now()), next);
+            // Clients time out long before a decision, so only the late spans carry the receipt.
+            tenant.forward_derived(Kind::Traces, late, spans, Otlp::take_receipt(&mut telemetry), next);
         }
     }
 
@@ -239,14 +236,15 @@ impl Admission<Otlp> for TailSampling {
 }
 
 impl TailSampling {
-    /// Adds spans to their buffered traces. Returns the late spans of traces that were already sampled.
+    /// Adds spans to their buffered traces. Returns the late spans of traces that were already sampled, as an
+    /// export request, and their number.
     fn buffer_spans(
         &self,
         tenant: &Tenant,
         telemetry: &Telemetry,
         arrival: Arrival,
         next: &Fanout<Otlp>,
-    ) -> Telemetry {
+    ) -> (Vec<u8>, usize) {
         let tracks_roots = !self.arguments.decision_wait_after_root_received.is_zero();
         let (mut late, mut late_spans) = (Vec::new(), 0);
         let mut spans: Vec<EncodedSpan<'_>> = Vec::new();
@@ -290,7 +288,7 @@ impl TailSampling {
         }
 
         self.metrics.buffered.set(state.buffered.len() as i64);
-        Telemetry::from_part(Kind::Traces, tenant.awaited_part(late, late_spans))
+        (late, late_spans)
     }
 
     /// Records the spans of a trace that was already dropped.

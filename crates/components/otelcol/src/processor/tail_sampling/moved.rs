@@ -127,10 +127,10 @@ impl Routed for TailSampling {
                         Arrival::Moved { arrived_at: now.checked_sub(waited).unwrap_or(now), moves };
                     let tenant = tenant_of(spans.origin.as_deref());
 
-                    let kept =
+                    let (kept, items) =
                         self.buffer_spans(&tenant, &Telemetry::from_part(Kind::Traces, spans), arrival, next);
-                    if !kept.is_empty() {
-                        late.append(kept);
+                    if items > 0 {
+                        late.push(tenant.part(kept, items));
                     }
                 }
             }

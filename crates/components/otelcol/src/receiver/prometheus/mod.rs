@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
 use hashbrown::HashMap;
-use model::flow::{Consume as _, CopyCost, Samples};
+use model::flow::{Consume as _, CopyCost, Samples, Signal as _};
 use model::source_state::SourceId;
 use model::stale::is_stale;
 use model::{Batch, MetricType, SeriesRef};
@@ -30,7 +30,6 @@ use syntax::Block;
 use crate::output::DebugMetrics;
 use crate::{Consumer, Output, names};
 use conversion::{Assignment, ChunkCache};
-use model::Receipt;
 use points::Points;
 use target_info::{TargetInfo, TargetInfoCache};
 
@@ -93,16 +92,15 @@ impl Bridge for Prometheus {
 
     fn convert(&self, batch: Batch, next: &Fanout<Otlp>) {
         if batch.is_exemplars_only() {
-            return; // OTLP cannot represent an exemplar without a data point
+            return Samples::acknowledge(batch); // OTLP cannot represent an exemplar without a data point
         }
 
         let (bytes, items) = self.encode(&batch);
-        if items > 0 {
-            next.consume(Telemetry::from_part(
-                Kind::Metrics,
-                Part { bytes: bytes.into(), items, origin: origin_of(&batch), receipt: Receipt::current() },
-            ));
+        if items == 0 {
+            return Samples::acknowledge(batch);
         }
+        let part = Part { bytes: bytes.into(), items, origin: origin_of(&batch), receipt: batch.receipt };
+        next.consume(Telemetry::from_part(Kind::Metrics, part));
     }
 
     fn tick(&self) {

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use cluster::{Cluster, Peer, Rejection, State};
 use model::Batch;
 use model::Receipt;
-use model::flow::{Capacity, Consume, Downstream as _, Samples, Visitor};
+use model::flow::{Capacity, Consume, Downstream as _, Samples, Signal as _, Visitor};
 use parking_lot::{Mutex, RwLock};
 use prometheus::{IntCounter, IntGauge};
 use push_source::{AckPolicy, Acknowledgment};
@@ -205,8 +205,8 @@ impl Forwarder {
 
     fn keep(&self, entries: Vec<Entry>) {
         for entry in entries {
-            entry.receipt.scope(|| self.local.input.consume(entry.for_owner(0).into_arrival()));
-            entry.receipt.acknowledge();
+            let batch = entry.for_owner(0).into_arrival();
+            self.local.input.consume(Batch { receipt: entry.receipt, ..batch });
         }
     }
 
@@ -251,7 +251,7 @@ impl Forwarder {
     }
 
     /// Adds a batch to the outbox, or returns it if it stays on this node.
-    fn try_forward(&self, batch: Batch, members: &[Peer]) -> Option<Batch> {
+    fn try_forward(&self, mut batch: Batch, members: &[Peer]) -> Option<Batch> {
         let is_joining = self.is_joining(members);
         let mut outbox = self.outbox.lock();
         let is_local = !is_joining && outbox.is_local(batch.source, members) || outbox.bytes() > max_bytes();
@@ -264,7 +264,8 @@ impl Forwarder {
             return Some(batch);
         }
 
-        outbox.push(QueuedBatch::from(batch), now_ms() + USUAL_TRANSIT_MS, Receipt::current());
+        let receipt = Samples::take_receipt(&mut batch);
+        outbox.push(QueuedBatch::from(batch), now_ms() + USUAL_TRANSIT_MS, receipt);
         None
     }
 }
@@ -295,16 +296,15 @@ impl Router<QueuedBatch> for LocalEndpoints {
         *self.is_open.read() && self.input.all_have_capacity(())
     }
 
-    fn route(&self, batches: Vec<QueuedBatch>) -> Result<(), EnqueueError> {
+    fn route(&self, batches: Vec<QueuedBatch>, receipt: &Receipt) -> Result<(), EnqueueError> {
         let is_open = self.is_open.read();
         if !*is_open {
             return Err(EnqueueError::Closed);
         }
 
         for queued in batches {
-            let receipt = if queued.is_protected() { Receipt::current() } else { Receipt::default() };
-            receipt.scope(|| self.input.consume(queued.into_arrival()));
-            receipt.acknowledge();
+            let receipt = if queued.is_protected() { receipt.clone() } else { Receipt::default() };
+            self.input.consume(Batch { receipt, ..queued.into_arrival() });
         }
         Ok(())
     }

@@ -104,13 +104,13 @@ impl Transform for Converter {
     }
 
     fn apply(&self, mut telemetry: Telemetry, next: &Fanout<Otlp>) {
-        let receipt = Receipt::combine(telemetry.parts().iter().map(|part| part.receipt.clone()));
+        let receipt = telemetry.clone_receipt();
         let order = telemetry.resources().any(|group| has_deltas(&group)).then(|| self.delta_order.lock());
         if order.is_some() {
             telemetry = self.totals.accumulate(telemetry, next);
         }
 
-        receipt.scope(|| self.convert_request(&telemetry));
+        self.convert_request(&telemetry, &receipt);
         drop(order);
         receipt.acknowledge();
         Otlp::acknowledge(telemetry);
@@ -136,7 +136,7 @@ impl Buffering<Otlp> for Converter {
     fn release(&self, flush: Flush, _: &Fanout<Otlp>) {
         let owners = self.ownership.owners();
         let exports = self.collisions.lock().release(flush == Flush::All);
-        self.convert_all(&exports, &owners);
+        self.convert_all(&exports, &owners, &Receipt::default());
 
         let mut target_info = self.target_info.lock();
         let resources = target_info.take_own(&owners, flush);
@@ -146,7 +146,7 @@ impl Buffering<Otlp> for Converter {
         drop(target_info);
 
         for group in resources.resources() {
-            self.forward(self.batch(&group, |_| true));
+            self.forward(self.batch(&group, |_| true), &Receipt::default());
         }
     }
 }
@@ -180,7 +180,7 @@ impl Routed for Converter {
                 Moved::Collision(job) => {
                     let mut exports = Vec::new();
                     self.collisions.lock().separate(job, &mut exports);
-                    self.convert_all(&exports, &self.ownership.owners());
+                    self.convert_all(&exports, &self.ownership.owners(), &Receipt::default());
                 }
                 Moved::Export(_, export) => self.apply(Telemetry::from_part(Kind::Metrics, export), next),
                 Moved::Total(total) => self.totals.adopt(vec![total], next),
@@ -219,7 +219,7 @@ impl Converter {
         self.target_info.lock().sweep();
     }
 
-    fn convert_request(&self, telemetry: &Telemetry) {
+    fn convert_request(&self, telemetry: &Telemetry, receipt: &Receipt) {
         if self.recorder.is_observed() {
             dropped::publish_unsupported(&self.recorder, telemetry, &self.arguments);
         }
@@ -234,7 +234,7 @@ impl Converter {
             for group in part.resources() {
                 match collisions::job_of(&group.resource()).filter(|_| may_collide && !is_pulled) {
                     Some(job) => unidentified.push((job, group)),
-                    None => self.convert(&group, owners.is_shared() && !is_pulled),
+                    None => self.convert(&group, owners.is_shared() && !is_pulled, receipt),
                 }
             }
         }
@@ -242,29 +242,33 @@ impl Converter {
         if !unidentified.is_empty() {
             let has_scope_labels = self.arguments.include_scope_labels;
             let exports = self.collisions.lock().resolve(&unidentified, has_scope_labels);
-            self.convert_all(&exports, &owners);
+            self.convert_all(&exports, &owners, receipt);
         }
     }
 
-    fn convert_all(&self, exports: &[Part], owners: &Owners) {
-        exports.iter().flat_map(Part::resources).for_each(|group| self.convert(&group, owners.is_shared()));
+    fn convert_all(&self, exports: &[Part], owners: &Owners, receipt: &Receipt) {
+        exports
+            .iter()
+            .flat_map(Part::resources)
+            .for_each(|group| self.convert(&group, owners.is_shared(), receipt));
     }
 
     /// Forwards the samples of one resource. If it `is_shared`, its owner writes `target_info`.
-    fn convert(&self, group: &ResourceGroup<'_>, is_shared: bool) {
-        self.forward(self.batch(group, |hash| {
+    fn convert(&self, group: &ResourceGroup<'_>, is_shared: bool, receipt: &Receipt) {
+        let batch = self.batch(group, |hash| {
             let mut target_info = self.target_info.lock();
             let is_due = target_info.record_export(hash);
             if is_due && is_shared {
                 target_info.defer(&group.resource());
             }
             is_due && !is_shared
-        }));
+        });
+        self.forward(batch, receipt);
     }
 
-    fn forward(&self, batch: Option<Batch>) {
+    fn forward(&self, batch: Option<Batch>, receipt: &Receipt) {
         if let Some((next, batch)) = self.next.get().zip(batch) {
-            next.consume(batch);
+            next.consume(Batch { receipt: receipt.clone(), ..batch });
         }
     }
 
