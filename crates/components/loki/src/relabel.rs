@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use component::DroppingStage;
 use component::{BuildError, Fanout, Footprint, Parts, RelabelRules, RuleBlock, Setup, Staged, Transform};
+use component::{DropRecorder, DroppingStage};
 use drop_report::{DropReporter, RuleFinder};
 use model::Labels;
 use model::flow::Consume as _;
@@ -45,6 +45,7 @@ pub struct Relabel {
     rules: Arc<Rules>,
     processed: IntCounter,
     written: IntCounter,
+    filtered: DropRecorder<Logs>,
     drops: DropReporter,
     finder: RuleFinder,
 }
@@ -61,6 +62,7 @@ impl Transform for Relabel {
         let rules = Arc::new(RuleBlock::compile(&arguments.rule).map_err(BuildError::new)?);
 
         Ok(Self {
+            filtered: DropRecorder::new(setup),
             drops: DropReporter::new(setup.health()),
             finder: RuleFinder::new(rules.clone(), NameScheme::default()),
             rules,
@@ -93,6 +95,7 @@ impl Transform for Relabel {
         }
         let entries: Vec<Entry<'_>> = lines.entries.iter().filter(is_retained).copied().collect();
         self.written.inc_by(entries.len() as u64);
+        self.filtered.count((), lines.entries.len() - entries.len());
         if !entries.is_empty() {
             next.consume(Lines { streams: &streams, entries: &entries, ..lines });
         } else if self.drops.should_sample()

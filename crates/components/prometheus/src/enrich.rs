@@ -1,6 +1,7 @@
 //! `prometheus.enrich`: copies labels from discovered targets to matching series, once per chunk of series.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use component::{BuildError, Fanout, LabelEditor, MetricsReceiver, Parts, Setup, Target, Transform};
 use model::flow::{Consume as _, CopyCost, Samples};
@@ -9,6 +10,7 @@ use model::{Batch, Labels, LabelsBuilder};
 use prometheus::IntCounter;
 use syntax::Block;
 
+use crate::relabel::account_for_removals;
 use crate::relabel_warnings::RelabelReporter;
 
 /// Separates the values in a key. It cannot occur in UTF-8, so keys are unambiguous.
@@ -81,7 +83,7 @@ pub struct Exports {
 /// The lookup table for one set of arguments.
 pub struct Enrich {
     lookup: TargetLookup,
-    cache: LayoutMapper,
+    cache: Arc<LayoutMapper>,
     reporter: RelabelReporter,
     unmatched: IntCounter,
 }
@@ -102,12 +104,10 @@ impl Transform for Enrich {
             setup.metrics().counter("collector_enrich_unmatched_total", help).map_err(BuildError::new)?;
 
         // Cache the result for all live series, as `prometheus.relabel` does.
-        Ok(Self {
-            lookup,
-            cache: LayoutMapper::new(usize::MAX),
-            reporter: RelabelReporter::new(setup),
-            unmatched,
-        })
+        let cache = Arc::new(LayoutMapper::new(usize::MAX));
+        account_for_removals(&cache, setup.metrics().account());
+
+        Ok(Self { lookup, cache, reporter: RelabelReporter::new(setup), unmatched })
     }
 
     fn outputs(arguments: &Arguments) -> Vec<MetricsReceiver> {

@@ -14,7 +14,7 @@ use model::relabel::{NameScheme, Rules};
 use model::transform::{LayoutMapper, MapperStats};
 use model::{Batch, LabelsBuilder, Layout};
 use prometheus::IntCounter;
-use self_metrics::{AccountEntry, LossCause, items};
+use self_metrics::{Account, AccountEntry, Fate, LossCause, items};
 use syntax::Block;
 
 use crate::relabel_warnings::RelabelReporter;
@@ -123,6 +123,7 @@ impl Transform for Relabel {
         let rules = Arc::new(arguments.rules().map_err(BuildError::new)?);
         let cache = Arc::new(LayoutMapper::new(arguments.cache_capacity()));
         register_cache_metrics(&cache, setup.metrics()).map_err(BuildError::new)?;
+        account_for_removals(&cache, setup.metrics().account());
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
         Ok(Self {
             drops: DropReporter::new(setup.health()),
@@ -184,6 +185,16 @@ impl LabelEditor for Relabel {
     }
 }
 
+/// Adds the samples that a new `cache` removes to the account of its component.
+pub(crate) fn account_for_removals(cache: &Arc<LayoutMapper>, account: &Account) {
+    let follow = |key: &str, fate, read: fn(&LayoutMapper) -> u64| {
+        let cache = cache.clone();
+        account.follow(key.to_owned(), AccountEntry::new(items::SAMPLES, fate), 0, move || read(&cache));
+    };
+    follow("merged", Fate::Lost(LossCause::Timestamp), |cache| cache.stats().merged);
+    follow("filtered", Fate::Filtered, LayoutMapper::filtered);
+}
+
 /// Registers metrics that read the cache's statistics at collection time.
 fn register_cache_metrics(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Result<(), self_metrics::Error> {
     let counter = |name, help, read: fn(&MapperStats) -> u64| {
@@ -197,8 +208,6 @@ fn register_cache_metrics(cache: &Arc<LayoutMapper>, metrics: &Metrics) -> Resul
     })?;
     let merged = "Total number of samples dropped because relabeling made their series identical to another";
     counter("collector_prometheus_relabel_merged_samples_total", merged, |stats| stats.merged)?;
-    let (mapper, loss) = (cache.clone(), AccountEntry::lost(items::SAMPLES, LossCause::Timestamp));
-    metrics.account().follow("merged".to_owned(), loss, cache.stats().merged, move || mapper.stats().merged);
     let cache = cache.clone();
     let size = move || cache.stats().size as i64;
     metrics.read_gauge("alloy_prometheus_relabel_cache_size", "Total size of relabel cache", size)

@@ -8,6 +8,7 @@ use model::flow::{Consume as _, Signal as _};
 use model::profiles::{Profile, Profiles};
 use model::relabel::{NameScheme, Rules};
 use prometheus::IntCounter;
+use self_metrics::{AccountEntry, Fate, items};
 use syntax::Block;
 
 use crate::ProfilesReceiver;
@@ -57,6 +58,11 @@ impl Transform for Relabel {
     fn new(arguments: &Arguments, setup: &Setup) -> Result<Self, BuildError> {
         let counter = |name, help| setup.metrics().counter(name, help).map_err(BuildError::new);
         let rules = Arc::new(RuleBlock::compile(&arguments.rule).map_err(BuildError::new)?);
+        let dropped = counter(
+            "pyroscope_relabel_profiles_dropped",
+            "Total number of profiles dropped by relabeling rules",
+        )?;
+        setup.metrics().account().track(AccountEntry::new(items::PROFILES, Fate::Filtered), &dropped);
 
         Ok(Self {
             drops: DropReporter::new(setup.health()),
@@ -64,10 +70,7 @@ impl Transform for Relabel {
             rules,
             processed: counter("pyroscope_relabel_profiles_processed", "Total number of profiles processed")?,
             forwarded: counter("pyroscope_relabel_profiles_written", "Total number of profiles forwarded")?,
-            dropped: counter(
-                "pyroscope_relabel_profiles_dropped",
-                "Total number of profiles dropped by relabeling rules",
-            )?,
+            dropped,
         })
     }
 

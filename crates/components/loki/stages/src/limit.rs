@@ -9,7 +9,7 @@ use pacing::{Refill, TokenBucket};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec};
 use reassembly::ReleaseScope;
-use self_metrics::{AccountEntry, LossCause, items};
+use self_metrics::{Fate, LossCause};
 use syntax::Block;
 
 use super::row::Row;
@@ -84,11 +84,10 @@ impl Limit {
     }
 
     pub(super) fn build(&self, context: &BuildContext<'_>) -> Result<Box<dyn Stage>, BuildError> {
-        let dropped = context.dropped_counter("ratelimit_drop_stage")?;
+        let dropped = context.dropped_counter_as(Fate::Lost(LossCause::Limit), "ratelimit_drop_stage")?;
         if !self.drop {
             return Ok(Box::new(DelayingLimiter::new(self, context)?));
         }
-        context.metrics.account().track(AccountEntry::lost(items::LOG_ENTRIES, LossCause::Limit), &dropped);
 
         let by_label =
             (!self.by_label_name.is_empty()).then(|| LabelLimits::new(self, context)).transpose()?;

@@ -7,7 +7,7 @@ use component::{BuildError, Footprint, Locality};
 use prometheus::IntCounter;
 use reassembly::ReleaseScope;
 use self_metrics::Metrics;
-use self_metrics::{AccountEntry, LossCause, items};
+use self_metrics::{AccountEntry, Fate, LossCause, items};
 use syntax::BlockEnum;
 
 use super::row::Row;
@@ -211,11 +211,18 @@ pub(super) struct BuildContext<'a> {
 }
 
 impl BuildContext<'_> {
-    /// Returns the counter of lines dropped for `reason`.
+    /// Returns the counter of lines that a rule drops for `reason`.
     pub fn dropped_counter(&self, reason: &str) -> Result<IntCounter, BuildError> {
+        self.dropped_counter_as(Fate::Filtered, reason)
+    }
+
+    /// Returns the counter of lines dropped for `reason`, which the account lists under `fate`.
+    pub fn dropped_counter_as(&self, fate: Fate, reason: &str) -> Result<IntCounter, BuildError> {
         let help = "A count of all log lines dropped as a result of a pipeline stage";
-        let dropped_counter = self.metrics.counters("loki_process_dropped_lines_total", help, &["reason"]);
-        Ok(dropped_counter.map_err(BuildError::new)?.with_label_values(&[reason]))
+        let counters = self.metrics.counters("loki_process_dropped_lines_total", help, &["reason"]);
+        let counter = counters.map_err(BuildError::new)?.with_label_values(&[reason]);
+        self.metrics.account().track(AccountEntry::new(items::LOG_ENTRIES, fate), &counter);
+        Ok(counter)
     }
 
     /// Counts and logs each time that a stage reaches `limit_warning`.
