@@ -114,19 +114,42 @@ mod tests {
         Suite { families: families(), services, timeout: testkit::TEST_TIMEOUT }
     }
 
-    #[test]
-    fn result_of_an_item_does_not_depend_on_its_batch() {
+    /// Checks a property of all transforms, bridges and connectors.
+    fn check_transforms(property: fn(&Suite, u64) -> Vec<String>) {
         net::restrict_to_loopback(); // Keeps resource detection from querying cloud metadata services.
         let seed = std::env::var("BATCHING_SEED").map_or(1, |seed| seed.parse().unwrap());
 
-        let failures = matrix_suite().check_batching(seed);
+        let failures = property(&matrix_suite(), seed);
         assert!(failures.is_empty(), "BATCHING_SEED={seed}:\n{}", failures.join("\n"));
     }
 
     #[test]
-    fn batching_property_has_every_transform_and_bridge() {
-        let missing = matrix_suite().missing_batching_cases();
-        assert!(missing.is_empty(), "add {missing:?} to conformance/src/batching/cases.rs");
+    fn result_of_an_item_does_not_depend_on_its_batch() {
+        check_transforms(Suite::check_batching);
+    }
+
+    #[test]
+    fn input_is_acknowledged_with_its_output() {
+        check_transforms(Suite::check_receipts);
+    }
+
+    #[test]
+    fn input_is_accounted_as_forwarded_filtered_or_lost() {
+        check_transforms(Suite::check_accounts);
+    }
+
+    #[test]
+    fn manual_names_the_components_that_acknowledge_from_memory() {
+        let manual = include_str!("../../docs/concepts/delivery.md");
+        for name in Suite::receipt_exceptions() {
+            assert!(manual.contains(&format!("`{name}`")), "{name}");
+        }
+    }
+
+    #[test]
+    fn every_transform_bridge_and_connector_has_a_case() {
+        let missing = matrix_suite().missing_transform_cases();
+        assert!(missing.is_empty(), "add {missing:?} to conformance/src/transforms/cases.rs");
     }
 
     #[test]

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
 use prometheus::{Encoder as _, TextEncoder};
 use runtime::{Controller, Families, Options, Source};
+use self_metrics::Account;
 use syntax::{Stability, Value};
 use tempfile::TempDir;
 use testkit::MockQueue;
@@ -145,6 +146,11 @@ impl Harness {
 
     pub fn exports(&self, id: &str) -> Option<Value> {
         self.controller.exports(id)
+    }
+
+    /// Returns the account of a running component. It stays readable after the component has stopped.
+    pub fn account(&self, id: &str) -> Option<Account> {
+        self.controller.account(id)
     }
 
     /// Returns the runtime of the components.

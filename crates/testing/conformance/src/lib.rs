@@ -7,7 +7,6 @@
 //! fuller block of the same component that nothing references. For components that can reject arguments at
 //! run time, `examples/family.name.broken` contains a body that is well-formed but unusable.
 
-mod batching;
 mod edit;
 mod harness;
 mod log;
@@ -17,6 +16,7 @@ mod running;
 mod secrets;
 mod sink;
 mod sources;
+mod transforms;
 
 use std::time::Duration;
 

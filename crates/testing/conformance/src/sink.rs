@@ -10,8 +10,8 @@ use otlp::{Kind, Otlp};
 use syntax::{Block, Value};
 use testkit::{CollectedLines, CollectedProfiles, CollectedTelemetry, MockQueue};
 
-use crate::batching::Recorder;
 use crate::neighbor::Neighbor;
+use crate::transforms::Recorder;
 
 /// The registrations of `contract.sink`, `contract.neighbor` and `contract.recorder`.
 pub(crate) static COMPONENTS: &[Registration] = &[

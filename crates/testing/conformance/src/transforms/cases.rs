@@ -1,27 +1,38 @@
-//! The configuration with which each transform and bridge is checked for the batching property.
+//! The configuration with which each transform, bridge and connector is checked.
 
 use std::fmt;
 
 use otlp::Kind;
 
 use super::items::SignalType::{self, Lines, Profiles, Samples};
+use super::items::{SOURCES, Source};
 
 const SPANS: SignalType = SignalType::Otlp(Kind::Traces);
 const POINTS: SignalType = SignalType::Otlp(Kind::Metrics);
 const RECORDS: SignalType = SignalType::Otlp(Kind::Logs);
 
-/// `prometheus.aggregate` exists to combine sources, in windows of real time. `aggregate_verifier` checks it.
-pub(super) const EXEMPT: [&str; 1] = ["prometheus.aggregate"];
-
-/// Which items of one source a component combines. No component may combine sources or tenants.
+/// Which items a component combines. No component may combine tenants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Combines {
     /// Each item has its own result.
     Nothing,
-    /// Successive items, however they are batched.
+    /// Successive items of a source, however they are batched.
     OverTime,
-    /// The items of a batch, as in Alloy.
+    /// The items of a source in one batch, as in Alloy.
     WithinBatch,
+    /// Different sources, because the arguments remove their labels. `aggregate_verifier` checks `prometheus.aggregate`.
+    Sources,
+}
+
+/// Which input a component acknowledges while it is only in memory.
+#[derive(Clone, Copy)]
+pub(super) enum FromMemory {
+    Nothing,
+    /// That of a sender that waits, because of this stage.
+    Pushes {
+        stage: &'static str,
+    },
+    Everything,
 }
 
 /// A component with arguments that affect the generated items.
@@ -30,6 +41,9 @@ pub(super) struct Case {
     pub input: SignalType,
     pub output: SignalType,
     pub combines: Combines,
+    pub from_memory: FromMemory,
+    /// Whether the component joins, copies or derives items, instead of only editing or filtering them.
+    pub changes_count: bool,
     /// The arguments, except for the outputs.
     arguments: &'static str,
     /// A text that some output must contain, which shows that the component has worked.
@@ -38,7 +52,16 @@ pub(super) struct Case {
 
 impl Case {
     const fn new(component: &'static str, input: SignalType, effect: &'static str) -> Self {
-        Self { component, input, output: input, combines: Combines::Nothing, arguments: "", effect }
+        Self {
+            component,
+            input,
+            output: input,
+            combines: Combines::Nothing,
+            from_memory: FromMemory::Nothing,
+            changes_count: false,
+            arguments: "",
+            effect,
+        }
     }
 
     const fn to(self, output: SignalType) -> Self {
@@ -49,8 +72,22 @@ impl Case {
         Self { combines, ..self }
     }
 
+    const fn acknowledging(self, from_memory: FromMemory) -> Self {
+        Self { from_memory, ..self }
+    }
+
+    const fn changing_count(self) -> Self {
+        Self { changes_count: true, ..self }
+    }
+
     const fn with(self, arguments: &'static str) -> Self {
         Self { arguments, ..self }
+    }
+
+    /// Returns the sources whose items the output can tell apart.
+    pub fn sources(&self) -> Vec<Source> {
+        let has_tenants = self.input.has_tenants() && self.output.has_tenants();
+        SOURCES.into_iter().filter(|source| has_tenants || !source.is_twin()).collect()
     }
 
     /// Returns the ID of the component under test.
@@ -157,7 +194,7 @@ const ATTRIBUTE_ACTIONS: &str = r#"
         action       = "insert"
     }"#;
 
-/// Every transform and bridge has at least one case.
+/// Every transform, bridge and connector has at least one case.
 pub(super) static CASES: &[Case] = &[
     // Log lines
     Case::new("loki.enrich", Lines, "rack-2").with(ENRICH_TARGETS),
@@ -206,20 +243,49 @@ pub(super) static CASES: &[Case] = &[
             format = "RFC3339"
         }"#,
     ),
-    Case::new("loki.process", Lines, "half 2, second").combining(Combines::OverTime).with("stage.cri { }"),
-    Case::new("loki.process", Lines, r"failed\n\tat").combining(Combines::OverTime).with(
-        r#"
+    Case::new("loki.process", Lines, "half 2, second")
+        .changing_count()
+        .acknowledging(FromMemory::Pushes { stage: "stage.cri" })
+        .combining(Combines::OverTime)
+        .with("stage.cri { }"),
+    Case::new("loki.process", Lines, r"failed\n\tat")
+        .changing_count()
+        .acknowledging(FromMemory::Pushes { stage: "stage.multiline" })
+        .combining(Combines::OverTime)
+        .with(
+            r#"
         stage.multiline {
             firstline     = `^\S`
             max_wait_time = "1h"
         }"#,
-    ),
+        ),
     // Samples and profiles
     Case::new("prometheus.enrich", Samples, "rack-2").with(ENRICH_TARGETS),
     Case::new("prometheus.relabel", Samples, "team-cart").with(RELABEL_RULES),
+    // Without the labels of their source, series become equal.
+    Case::new("prometheus.relabel", Samples, "metric_1").combining(Combines::Sources).with(
+        r#"
+        rule {
+            action = "labeldrop"
+            regex  = "source|instance"
+        }"#,
+    ),
     Case::new("prometheus.limit", Samples, "metric_1")
         .combining(Combines::OverTime)
         .with("label = \"source\"\nmax_series = 2"),
+    Case::new("prometheus.aggregate", Samples, "metric_2")
+        .combining(Combines::Sources)
+        .changing_count()
+        .acknowledging(FromMemory::Everything)
+        .with(
+            r#"
+        rule {
+            match    = "metric_1"
+            without  = ["instance"]
+            interval = "1h"
+            outputs  = ["max"]
+        }"#,
+        ),
     Case::new("pyroscope.enrich", Profiles, "rack-2").with(ENRICH_TARGETS),
     Case::new("pyroscope.relabel", Profiles, "team-cart").with(RELABEL_RULES),
     // Bridges
@@ -229,6 +295,7 @@ pub(super) static CASES: &[Case] = &[
         .combining(Combines::WithinBatch),
     Case::new("otelcol.exporter.loki", RECORDS, "OTLP").to(Lines),
     Case::new("otelcol.exporter.prometheus", POINTS, "bytes_total")
+        .changing_count()
         .to(Samples)
         .with("resource_to_telemetry_conversion = true"),
     // Processors
@@ -282,6 +349,7 @@ pub(super) static CASES: &[Case] = &[
         statements { log = [`set(log.attributes["user"], ParseJSON(log.body))`] }"#,
     ),
     Case::new("otelcol.processor.transform", POINTS, "copied")
+        .changing_count()
         .with(r#"statements { metric = [`copy_metric(name="copied") where metric.name == "bytes"`] }"#),
     Case::new("otelcol.processor.groupbyattrs", RECORDS, "library")
         .combining(Combines::WithinBatch)
@@ -289,6 +357,8 @@ pub(super) static CASES: &[Case] = &[
     Case::new("otelcol.processor.cumulativetodelta", POINTS, r#""bytes""#).combining(Combines::OverTime),
     Case::new("otelcol.processor.deltatocumulative", POINTS, "requests").combining(Combines::OverTime),
     Case::new("otelcol.processor.interval", POINTS, r#""bytes""#)
+        .changing_count()
+        .acknowledging(FromMemory::Everything)
         .combining(Combines::OverTime)
         .with(r#"interval = "1h""#),
     Case::new("otelcol.processor.metric_start_time", POINTS, r#""bytes""#)
@@ -297,21 +367,29 @@ pub(super) static CASES: &[Case] = &[
     Case::new("otelcol.processor.metric_start_time", POINTS, r#""startTimeUnixNano":"1700000003000000000""#)
         .combining(Combines::OverTime)
         .with("strategy = \"start_time_metric\"\nstart_time_metric_regex = \"^process_start\""),
-    Case::new("otelcol.processor.tail_sampling", SPANS, "/users/1").combining(Combines::OverTime).with(
-        r#"
+    Case::new("otelcol.processor.tail_sampling", SPANS, "/users/1")
+        .acknowledging(FromMemory::Everything)
+        .combining(Combines::OverTime)
+        .with(
+            r#"
         decision_wait = "1h"
         policy {
             name = "errors"
             type = "status_code"
             status_code { status_codes = ["ERROR"] }
         }"#,
-    ),
+        ),
     // Connectors
-    Case::new("otelcol.connector.spanlogs", SPANS, "dur=").to(RECORDS).with("spans = true\nprocesses = true"),
+    Case::new("otelcol.connector.spanlogs", SPANS, "dur=")
+        .changing_count()
+        .to(RECORDS)
+        .with("spans = true\nprocesses = true"),
     Case::new("otelcol.connector.count", RECORDS, "log.record.count")
+        .changing_count()
         .to(POINTS)
         .combining(Combines::WithinBatch),
     Case::new("otelcol.connector.signaltometrics", RECORDS, "fields")
+        .changing_count()
         .to(POINTS)
         .combining(Combines::WithinBatch)
         .with(
@@ -322,18 +400,27 @@ pub(super) static CASES: &[Case] = &[
             }"#,
         ),
     Case::new("otelcol.connector.host_info", SPANS, "traces_host_info")
+        .changing_count()
+        .acknowledging(FromMemory::Everything)
         .to(POINTS)
         .combining(Combines::OverTime)
         .with(r#"metrics_flush_interval = "1h""#),
     Case::new("otelcol.connector.servicegraph", SPANS, "traces_service_graph_request_total")
+        .changing_count()
+        .acknowledging(FromMemory::Everything)
         .to(POINTS)
         .combining(Combines::OverTime)
         .with(r#"metrics_flush_interval = "1h""#),
-    Case::new("otelcol.connector.spanmetrics", SPANS, "calls").to(POINTS).combining(Combines::OverTime).with(
-        r#"
+    Case::new("otelcol.connector.spanmetrics", SPANS, "calls")
+        .changing_count()
+        .acknowledging(FromMemory::Everything)
+        .to(POINTS)
+        .combining(Combines::OverTime)
+        .with(
+            r#"
         metrics_flush_interval = "1h"
         histogram {
             explicit { }
         }"#,
-    ),
+        ),
 ];

@@ -1,4 +1,4 @@
-//! The seeded input of the batching property, and its encoding as each signal.
+//! The seeded input of the cases, and its encoding as each signal.
 
 use std::sync::Arc;
 
@@ -115,18 +115,33 @@ pub(super) fn generate(sources: &[Source], rng: &mut StdRng) -> Vec<Item> {
     items
 }
 
-/// Sends items as one batch to the receiver in a component's exports.
-pub(super) fn send(items: &[Item], signal: SignalType, exports: &syntax::Value) -> Result<(), String> {
+/// Sends items as one batch to the receiver in a component's exports. Returns their [count](Signal::count).
+pub(super) fn send(
+    items: &[Item],
+    signal: SignalType,
+    receipt: &Receipt,
+    exports: &syntax::Value,
+) -> Result<usize, String> {
     match signal {
-        SignalType::Lines => send_lines(items, &receiver(exports)?),
-        SignalType::Samples => receiver::<Samples>(exports)?.consume(samples(items)?),
-        SignalType::Otlp(kind) => receiver::<Otlp>(exports)?.consume(telemetry(items, kind)?),
+        SignalType::Lines => send_lines(items, receipt, &receiver(exports)?),
+        SignalType::Samples => {
+            let batch = samples(items)?;
+            receiver::<Samples>(exports)?.consume(Batch { receipt: receipt.clone(), ..batch });
+        }
         SignalType::Profiles => {
             let receiver = receiver::<Profiles>(exports)?;
-            items.iter().for_each(|item| receiver.consume(item.profile()));
+            items
+                .iter()
+                .for_each(|item| receiver.consume(Profile { receipt: receipt.clone(), ..item.profile() }));
+        }
+        SignalType::Otlp(kind) => {
+            let telemetry = telemetry(items, kind)?.map(|part| Part { receipt: receipt.clone(), ..part });
+            let count = telemetry.items();
+            receiver::<Otlp>(exports)?.consume(telemetry);
+            return Ok(count);
         }
     }
-    Ok(())
+    Ok(items.len())
 }
 
 fn receiver<S: Signal>(exports: &syntax::Value) -> Result<Receiver<S>, String> {
@@ -139,7 +154,7 @@ fn receiver<S: Signal>(exports: &syntax::Value) -> Result<Receiver<S>, String> {
     found.ok_or_else(|| format!("the component exports no {}", S::RECEIVER))
 }
 
-fn send_lines(items: &[Item], receiver: &Receiver<Logs>) {
+fn send_lines(items: &[Item], receipt: &Receipt, receiver: &Receiver<Logs>) {
     let stream = |source: &Source| -> Labels {
         [(TENANT, source.tenant), ("source", source.name), ("filename", "/var/log/app.log")]
             .into_iter()
@@ -161,8 +176,7 @@ fn send_lines(items: &[Item], receiver: &Receiver<Logs>) {
         })
         .collect();
 
-    let receipt = Receipt::default();
-    receiver.consume(Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt: &receipt });
+    receiver.consume(Lines { entries: &entries, streams: &streams, metadata: &metadata, receipt });
 }
 
 fn samples(items: &[Item]) -> Result<Batch, String> {

@@ -1,12 +1,13 @@
-//! `contract.recorder`: a destination that renders each item with everything that identifies it.
+//! `contract.recorder`: a destination that renders each item with everything that identifies it, and holds
+//! its receipt.
 
 use std::sync::{Arc, LazyLock};
 
 use component::{BuildError, Component, Context, Event, RunError, Setup};
-use model::Batch;
 use model::flow::{Consume, MetadataPolicy, Samples, Signal, TenantKey, Visitor};
 use model::logs::{Lines, Logs};
 use model::profiles::{Profile, Profiles};
+use model::{Batch, Receipt};
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
 
@@ -20,16 +21,28 @@ const TIMESTAMP_DIGITS: usize = 13;
 
 /// The service that holds the recorded items. Clones share their state.
 #[derive(Clone, Default)]
-pub(super) struct Recording(Arc<Mutex<Vec<String>>>);
+pub(super) struct Recording {
+    items: Arc<Mutex<Vec<String>>>,
+    receipts: Arc<Mutex<Vec<Receipt>>>,
+}
 
 impl Recording {
     /// Removes and returns the items.
     pub fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.0.lock())
+        std::mem::take(&mut self.items.lock())
+    }
+
+    /// Removes and returns the receipts that cover the items, including the untracked ones.
+    pub fn take_receipts(&self) -> Vec<Receipt> {
+        std::mem::take(&mut self.receipts.lock())
     }
 
     fn record(&self, item: &str) {
-        self.0.lock().push(mask_current_time(item));
+        self.items.lock().push(mask_current_time(item));
+    }
+
+    fn hold(&self, receipt: Receipt) {
+        self.receipts.lock().push(receipt);
     }
 
     fn record_all<S: Signal>(&self, data: &S::Data<'_>) {
@@ -77,7 +90,7 @@ impl Consume<Otlp> for Recording {
                 tenant.unwrap_or(WITHOUT_TENANT),
                 otlp::to_json(kind, &part.bytes)
             ));
-            part.receipt.acknowledge();
+            self.hold(part.receipt);
         }
     }
 
@@ -89,6 +102,7 @@ impl Consume<Otlp> for Recording {
 impl Consume<Logs> for Recording {
     fn consume(&self, lines: Lines<'_>) {
         self.record_all::<Logs>(&lines);
+        lines.entries.iter().for_each(|entry| self.hold(lines.receipt.for_stream(entry.stream).clone()));
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
@@ -99,7 +113,7 @@ impl Consume<Logs> for Recording {
 impl Consume<Samples> for Recording {
     fn consume(&self, batch: Batch) {
         self.record_all::<Samples>(&batch);
-        Samples::acknowledge(batch);
+        self.hold(batch.receipt);
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {
@@ -110,7 +124,7 @@ impl Consume<Samples> for Recording {
 impl Consume<Profiles> for Recording {
     fn consume(&self, profile: Profile) {
         self.record_all::<Profiles>(&profile);
-        Profiles::acknowledge(profile);
+        self.hold(profile.receipt);
     }
 
     fn walk(&self, (): (), visitor: &mut dyn Visitor) {

@@ -4,29 +4,18 @@
 //! items to one instance, in several arrangements, and the output must be the same. An OTLP item is a
 //! resource group, which stays as its sender made it.
 
-mod cases;
-mod items;
-mod recorder;
-
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use component::Registration;
-use model::flow::Capacity;
-use parking_lot::Mutex;
+use model::Receipt;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
+use super::cases::{Case, Combines};
+use super::items::{self, Item};
+use super::recorder::{Recording, WITHOUT_TENANT};
+use super::{Subject, check_cases};
 use crate::Suite;
-use crate::harness::{Harness, poll_until};
-use crate::sink::receiver_capacity;
-use cases::{CASES, Case, Combines, EXEMPT};
-use items::{Item, SOURCES, Source};
-pub(crate) use recorder::Recorder;
-use recorder::{Recording, WITHOUT_TENANT};
 
-/// Most of a run is spent waiting for the components to stop.
-const THREADS: usize = 8;
 /// The maximum number of items in a batch of [`Arrangement::Split`].
 const MAX_SPLIT_ITEMS: usize = 7;
 
@@ -49,6 +38,7 @@ impl Arrangement {
         match combines {
             Combines::Nothing | Combines::OverTime => &[Self::Alone, Self::Joined, Self::Split],
             Combines::WithinBatch => &[Self::Alone, Self::OnePerSource],
+            Combines::Sources => &[],
         }
     }
 
@@ -74,38 +64,12 @@ impl Suite {
     /// Checks the batching property for all transforms and bridges, and returns the violations.
     #[must_use]
     pub fn check_batching(&self, seed: u64) -> Vec<String> {
-        let remaining = Mutex::new(CASES.iter());
-        let failures = Mutex::new(Vec::new());
-        let next_case = || remaining.lock().next();
-
-        std::thread::scope(|scope| {
-            for _ in 0..THREADS {
-                scope.spawn(|| {
-                    while let Some(case) = next_case() {
-                        if let Err(error) = self.check_batching_case(case, seed) {
-                            failures.lock().push(format!("{case}: {error}"));
-                        }
-                    }
-                });
-            }
-        });
-        failures.into_inner()
-    }
-
-    /// Returns the components that accept and forward data, but have no case for the batching property.
-    #[must_use]
-    pub fn missing_batching_cases(&self) -> Vec<&'static str> {
-        let has_case = |name: &str| CASES.iter().any(|case| case.component == name) || EXEMPT.contains(&name);
-
-        let registrations = self.families.iter().flat_map(|family| family.iter());
-        let names = registrations.filter(|registration| forwards_input(registration));
-        names.map(|registration| registration.name).filter(|name| !has_case(name)).collect()
+        check_cases(&|case| self.check_batching_case(case, seed))
     }
 
     fn check_batching_case(&self, case: &Case, seed: u64) -> Result<(), String> {
         let mut rng = StdRng::seed_from_u64(seed);
-        let has_tenants = case.input.has_tenants() && case.output.has_tenants();
-        let sources: Vec<Source> = SOURCES.into_iter().filter(|s| has_tenants || !s.is_twin()).collect();
+        let sources = case.sources();
         let items = items::generate(&sources, &mut rng);
 
         let mut expected = Vec::new();
@@ -133,32 +97,14 @@ impl Suite {
     /// Sends batches to a new instance of a case's component, stops it, and returns all of its output.
     fn output_of(&self, case: &Case, batches: &[&[Item]]) -> Result<Vec<String>, String> {
         let recording = Recording::default();
-        let storage = tempfile::tempdir().map_err(|error| error.to_string())?;
-        let harness = Harness::start_with(self, Arc::new(storage), (self.services)().with(recording.clone()));
-        harness.load(&case.configuration())?;
-
-        let exports = harness.exports(&case.id()).ok_or("the component has no exports")?;
-        // Sources wait while a component starts.
-        let is_ready = || receiver_capacity(case.component, &exports) == Some(Capacity::Available);
-        poll_until(self.timeout, || is_ready().then_some(())).ok_or("the component accepts no input")?;
-
+        let subject = Subject::start(self, case, &recording)?;
         for batch in batches {
-            let _runtime = harness.handle().enter();
-            items::send(batch, case.input, &exports)?;
+            subject.send(batch, &Receipt::default())?;
         }
 
-        drop(exports);
-        harness.shut_down().map_or_else(|| Ok(recording.take()), Err)
+        subject.stop()?;
+        Ok(recording.take())
     }
-}
-
-/// Returns whether a component has both an input and outputs.
-fn forwards_input(registration: &Registration) -> bool {
-    let exports = &(registration.exports)().fields;
-    let arguments = &(registration.arguments)().fields;
-
-    exports.iter().any(|field| matches!(field.name.as_str(), "receiver" | "input"))
-        && arguments.iter().any(|field| matches!(field.name.as_str(), "forward_to" | "output"))
 }
 
 /// Compares two outputs in any order, and describes the first missing and the first unexpected item.
