@@ -37,7 +37,7 @@ pub type EndpointQueue = Endpoint<QueuedBatch>;
 pub struct Delivery {
     queue: delivery::Delivery<QueuedBatch>,
     /// The task that sends metadata.
-    _tasks: JoinSet<()>,
+    tasks: JoinSet<()>,
     input: Arc<EndpointInput>,
     rules: Option<Arc<WriteRules>>,
     route: Route,
@@ -115,7 +115,7 @@ impl Delivery {
         let route = Route(sender.clone());
         let queue = opened.start(sender, handle);
         let metrics_guard = MetricsGuard(metrics);
-        Ok(Self { queue, _tasks: tasks, input, rules: outgoing.rules().cloned(), route, metrics_guard })
+        Ok(Self { queue, tasks, input, rules: outgoing.rules().cloned(), route, metrics_guard })
     }
 
     /// Returns the input for batches. After shutdown, it drops and counts them.
@@ -165,6 +165,12 @@ impl Delivery {
     /// Stops accepting data, flushes the queue and stops. See [`delivery::Delivery::shutdown`].
     pub async fn shutdown(self, deadline: Duration) -> DrainResult {
         self.queue.shutdown(deadline).await
+    }
+
+    /// Hands over the task that sends metadata, so that it outlasts [`Delivery::into_queue`].
+    #[must_use]
+    pub fn take_tasks(&mut self) -> JoinSet<()> {
+        std::mem::take(&mut self.tasks)
     }
 
     /// Stops sending metadata, and returns the queue so that the caller can shut it down. The endpoint's

@@ -15,11 +15,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Route(pub(crate) Arc<Sender>);
 
 impl Route {
-    /// Sends one probe for the default tenant.
-    pub async fn probe(&self) -> delivery::Response {
-        self.probe_tenant("").await
-    }
-
     /// Sends one probe for a tenant. An empty name selects the default tenant.
     pub async fn probe_tenant(&self, tenant: &str) -> delivery::Response {
         let headers = self.0.headers(PROBE_ENCODING, Some(tenant).filter(|tenant| !tenant.is_empty()));

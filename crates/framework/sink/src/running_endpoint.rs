@@ -11,11 +11,12 @@ use model::flow::Consume;
 use self_metrics::{Fate, LossCause};
 
 use crate::account::{EndpointAccount, deleted_letters};
+use crate::connected_queue::ConnectedQueue;
 use crate::idle_probe::IdleProbe;
 use crate::names::EndpointIdentity;
 use crate::queue_dirs;
 use crate::remainder::{Amount, Remainder};
-use crate::writer::{EXIT_DEADLINE, EndpointError, EndpointState, RunningDelivery as _, Writer};
+use crate::writer::{EXIT_DEADLINE, EndpointError, EndpointState, Writer};
 
 /// How long the endpoints of a failed component may send before its restart. The disk queue keeps the rest.
 const RESTART_DEADLINE: Duration = Duration::from_secs(5);
@@ -26,7 +27,7 @@ pub(crate) struct RunningEndpoint<W: Writer> {
     pub endpoint: W::Endpoint,
     /// The directory of the endpoint's disk queue.
     pub dir: PathBuf,
-    pub delivery: W::Delivery,
+    pub delivery: ConnectedQueue<W::Payload>,
     pub consumer: Arc<dyn Consume<W::Output>>,
     pub idle_probe: IdleProbe,
     pub account: EndpointAccount,

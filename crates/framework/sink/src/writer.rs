@@ -1,7 +1,8 @@
 //! The base for components that send data to endpoints, each with its own queue.
 //!
-//! An implementation provides arguments and an input, and starts endpoints. This module manages names and
-//! directories, replaces endpoints while data is flowing, and handles health, debug info and shutdown.
+//! An implementation provides arguments and an input, and describes its endpoints. This module manages names
+//! and directories, connects the queues to the cluster, replaces endpoints while data is flowing, and handles
+//! health, debug info and shutdown.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -13,9 +14,7 @@ use component::{
     BuildError, ClassifiedError, Component, Context, EndpointCondition, EndpointFailure, ErrorKind, Event,
     Footprint, HealthCause, Receiver, RunError, Setup, Stop, UnstableFeature,
 };
-use delivery::{
-    DeadLetterRegistry, DeadLetters, DrainResult, EndpointId, FINAL_RESPONSE_TIMEOUT, Payload, Status,
-};
+use delivery::{DeadLetterRegistry, DrainResult, EndpointId, Payload, Status};
 use futures_util::future::{join, join_all};
 use model::flow::{Consume, Owned, Signal};
 use net::{Client, ClientOptions, CloudAuthConfig, HttpClientConfig};
@@ -24,8 +23,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::account::EndpointAccount;
+use crate::connected_queue::{ClusterLink, ConnectedQueue};
+use crate::endpoint_spec::{EndpointSpec, OrderingSpec};
 use crate::footprint::{declare_client, declare_url};
-use crate::idle_probe::{ConnectionCheck, IdleProbe};
+use crate::idle_probe::IdleProbe;
 use crate::names::{EndpointIdentity, assign_names, match_successors};
 use crate::outputs::Outputs;
 use crate::outputs::Unqueued;
@@ -33,7 +34,7 @@ use crate::queue_dirs;
 use crate::rejected_ratio::RejectedRatio;
 use crate::replacement_buffer::ReplacementBuffer;
 use crate::running_endpoint::RunningEndpoint;
-use crate::transfer::{Impairment, NoEndpointWatch};
+use crate::transfer::NoEndpointWatch;
 
 /// The delay before retrying an endpoint that failed to start.
 const START_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -71,8 +72,6 @@ pub trait Writer: Sized + Send + Sync + 'static {
     type Payload: Payload;
     /// The complete configuration of an endpoint.
     type Endpoint: EndpointIdentity;
-    /// A running endpoint.
-    type Delivery: RunningDelivery;
 
     /// See [`Component::unstable_features`].
     fn unstable_features(_arguments: &Self::Arguments) -> Vec<UnstableFeature> {
@@ -112,7 +111,12 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// Returns the HTTP client settings of an endpoint.
     fn client(endpoint: &Self::Endpoint) -> (&HttpClientConfig, Option<&CloudAuthConfig>);
 
-    /// Starts an endpoint whose queue is in `dir`.
+    /// Returns what the [ordered](crate::Order::BySource) endpoints share. Called once, after [`Writer::new`].
+    fn ordering(&self, _setup: &Setup) -> Option<OrderingSpec> {
+        None
+    }
+
+    /// Starts the queue of an endpoint in `dir`, and describes it.
     ///
     /// # Errors
     /// Fails if the endpoint's configuration or its queue is unusable.
@@ -122,7 +126,7 @@ pub trait Writer: Sized + Send + Sync + 'static {
         endpoint: &Self::Endpoint,
         dir: &Path,
         setup: &Setup,
-    ) -> Result<StartedEndpoint<Self>, BuildError>;
+    ) -> Result<EndpointSpec<Self::Output, Self::Payload>, BuildError>;
 
     /// Applies the new arguments that do not belong to an endpoint.
     fn update(&self, _arguments: &Self::Arguments) {}
@@ -148,55 +152,6 @@ pub trait Writer: Sized + Send + Sync + 'static {
 
 /// The name of an endpoint and its consumer.
 pub type NamedConsumer<'a, S> = (&'a str, Arc<dyn Consume<S>>);
-
-/// A started endpoint and its consumer.
-pub struct StartedEndpoint<W: Writer> {
-    /// The endpoint.
-    pub delivery: W::Delivery,
-    /// The consumer of the endpoint's data.
-    pub consumer: Arc<dyn Consume<W::Output>>,
-    /// Shows whether the receiver is reachable while there is no data to send.
-    pub connection_check: ConnectionCheck,
-}
-
-/// A running endpoint.
-pub trait RunningDelivery: Send + 'static {
-    /// Returns the endpoint's status.
-    fn status(&self) -> Status;
-
-    /// Returns the endpoint's dead-letter queue.
-    fn dead_letters(&self) -> Arc<DeadLetters>;
-
-    /// Returns the error of a receiver that keeps requests from finishing, if they have no timeout.
-    fn stall(&self) -> Option<EndpointError> {
-        None
-    }
-
-    /// Stops accepting data and sends the remaining data until the deadline.
-    fn shutdown(self, deadline: Duration) -> impl Future<Output = DrainResult> + Send;
-
-    /// Returns whether the endpoint fails only on this node, if it is compared with other nodes.
-    fn impairment(&self) -> Option<&Arc<Impairment>> {
-        None
-    }
-
-    /// Stops an impaired endpoint, and transfers its backlog to other nodes.
-    fn evacuate(self) -> impl Future<Output = DrainResult> + Send
-    where
-        Self: Sized,
-    {
-        self.shutdown(Duration::ZERO)
-    }
-
-    /// Shuts down at process exit, within [`EXIT_DEADLINE`] unless the remaining data is transferred to other
-    /// nodes.
-    fn exit(self) -> impl Future<Output = DrainResult> + Send
-    where
-        Self: Sized,
-    {
-        self.shutdown(EXIT_DEADLINE - FINAL_RESPONSE_TIMEOUT)
-    }
-}
 
 /// Why an endpoint is unhealthy.
 pub struct EndpointError {
@@ -229,6 +184,8 @@ pub struct EndpointState {
 /// Adapts a `Writer` to the `Component` trait.
 pub struct WriterComponent<W: Writer> {
     writer: W,
+    /// Set only in a cluster.
+    cluster_link: Option<ClusterLink<W::Payload>>,
     arguments: W::Arguments,
     receiver: Receiver<W::Input>,
     outputs: Arc<Outputs<W::Output>>,
@@ -273,6 +230,7 @@ impl<W: Writer> Component for WriterComponent<W> {
         let exports = W::exports(receiver.clone());
         let configured = assign_names(W::endpoints(&arguments));
         let mut component = Self {
+            cluster_link: ClusterLink::new(setup, writer.ordering(setup)),
             writer,
             arguments,
             receiver,
@@ -381,9 +339,10 @@ impl<W: Writer> WriterComponent<W> {
     ) -> Result<RunningEndpoint<W>, ClassifiedError> {
         let dir = queue_dirs::endpoint_dir(setup.data_path(), &name);
         let started = self.writer.start(&name, &endpoint, &dir, setup);
-        let StartedEndpoint { delivery, consumer, connection_check } = started.map_err(|error| {
+        let EndpointSpec { queue, consumer, connection_check } = started.map_err(|error| {
             ClassifiedError::from(error).context(format_args!("endpoint {}", endpoint.url()))
         })?;
+        let delivery = ConnectedQueue::new(&name, queue, self.cluster_link.as_ref());
         queue_dirs::record_receiver(&dir, endpoint.url());
 
         if let Some(registry) = setup.services().get::<DeadLetterRegistry>() {

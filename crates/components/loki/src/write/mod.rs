@@ -25,8 +25,8 @@ use model::flow::{Consume, Visitor};
 use model::logs::{Lines, Logs};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
 use sink::{
-    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, ProbeCoverage, QueuedEndpoint,
-    StartedEndpoint, TransferScope, Transfers, Writer,
+    EndpointIdentity, EndpointSpec, EndpointState, Outputs, Poster, PosterConfig, ProbeCoverage, QueueSpec,
+    Writer,
 };
 use syntax::ByteSize;
 use tokio::runtime::Handle;
@@ -51,8 +51,6 @@ pub struct Exports {
 /// What the endpoints of a component share.
 pub struct Write {
     blocks: Arc<OpenBlocks>,
-    /// Set only in a cluster.
-    transfers: Option<Arc<Transfers<Block>>>,
 }
 
 /// The configuration of an endpoint.
@@ -83,7 +81,6 @@ impl Writer for Write {
     type Output = Blocks;
     type Payload = Block;
     type Endpoint = EndpointConfig;
-    type Delivery = QueuedEndpoint<Block>;
 
     fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
         arguments.unstable_features()
@@ -91,11 +88,11 @@ impl Writer for Write {
 
     fn new(
         arguments: &Arguments,
-        setup: &Setup,
+        _: &Setup,
         outputs: Arc<Outputs<Blocks>>,
     ) -> Result<(Self, impl Consume<Logs> + 'static), BuildError> {
         let blocks = Arc::new(OpenBlocks::new(outputs));
-        let writer = Self { blocks: blocks.clone(), transfers: Transfers::new(setup) };
+        let writer = Self { blocks: blocks.clone() };
         writer.update(arguments);
         Ok((writer, WriteInput(blocks)))
     }
@@ -131,7 +128,7 @@ impl Writer for Write {
         target: &EndpointConfig,
         dir: &Path,
         setup: &Setup,
-    ) -> Result<StartedEndpoint<Self>, BuildError> {
+    ) -> Result<EndpointSpec<Blocks, Block>, BuildError> {
         let (endpoint, metrics) = (&target.endpoint, setup.metrics().with_labels([("endpoint", name)]));
         let limit = component::StateLimit::new(setup, "tenant_metrics", 8)?;
         let request_metrics = Metrics::new(&metrics, &endpoint.url, limit).map_err(BuildError::new)?;
@@ -152,25 +149,20 @@ impl Writer for Write {
         let connection_check = poster.connection_check();
         let opened =
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(net::classified)?;
-        let queue = opened.endpoint().clone();
-        let scope = TransferScope::new(name, options.tenant.as_ref());
-        let transfer = self.transfers.as_ref().map(|transfers| transfers.register(scope, &queue));
         let default_tenant = options.default_tenant();
         let request_metrics = request_metrics.with_default_tenant(default_tenant);
         let loki = Arc::new(Loki { poster, metrics: request_metrics.clone(), options });
         request_metrics.tenant(loki.default_tenant()).initialize();
 
-        let prober = loki.clone();
-        let coverage =
-            if loki.options.tenant.is_some() { ProbeCoverage::Complete } else { ProbeCoverage::Partial };
-        let transfer = transfer
-            .map(|transfer| transfer.with_probe(coverage, move |tenant| prober.clone().probe(tenant)));
-        let delivery = QueuedEndpoint::new(opened.start(loki, &Handle::current()), transfer, metrics);
-        Ok(StartedEndpoint {
-            delivery,
-            consumer: Arc::new(QueueInput(queue, request_metrics)),
-            connection_check,
-        })
+        let consumer = Arc::new(QueueInput(opened.endpoint().clone(), request_metrics));
+        let tenant = loki.options.tenant.clone();
+        let delivery = opened.start(loki.clone(), &Handle::current());
+        let queue = QueueSpec {
+            coverage: if tenant.is_some() { ProbeCoverage::Complete } else { ProbeCoverage::Partial },
+            tenant,
+            ..QueueSpec::new(delivery, metrics, move |tenant| loki.clone().probe(tenant))
+        };
+        Ok(EndpointSpec { queue, consumer, connection_check })
     }
 
     fn update(&self, arguments: &Arguments) {

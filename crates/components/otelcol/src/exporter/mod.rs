@@ -37,16 +37,17 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use ::otlp::{Kind, Otlp};
+use cluster::Cluster;
 use component::{BuildError, Footprint, Setup};
-use delivery::{DeadLetters, Delivery, DrainResult, OpenedDelivery, Payload as _, Status};
+use delivery::{OpenedDelivery, Payload as _, Status};
 use http::HeaderValue;
 use model::flow::{Consume, TenantKey};
 use net::{BodyEncoding, CloudAuthConfig, Encoding, Http2Use, HttpClientConfig, HttpUrl};
 use parking_lot::Mutex;
 use sink::{
-    EndpointError, EndpointIdentity, EndpointState, Impairment, NamedConsumer, Outputs, Poster, PosterConfig,
-    ProbeCoverage, ProbeStart, RunningDelivery, StartedEndpoint, Tolerance, Transfer, TransferScope,
-    Transfers, Writer,
+    Backlog, EndpointIdentity, EndpointSpec, EndpointState, Monitor, NamedConsumer, Order, OrderingSpec,
+    Outputs, Poster, PosterConfig, ProbeCoverage, ProbeStart, PushGroup, QueueSpec, TENANT_HEADER,
+    TenantRouting, Tolerance, TransferScope, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -61,17 +62,14 @@ use cookies::CookieJar;
 use input::{ExporterInput, LimitedInput, QueueInput};
 use metrics::{BackendMetrics, MetricSets, Metrics};
 use model::flow::Signal;
-use ordering::{Clustering, MetricOrdering};
+use ordering::Clustering;
 use payload::ORDERED;
 pub use payload::QueuedTelemetry;
 use protocol::{Options, Sender, Transport, WireFormat};
 pub use queue::{Retry, SendingQueue};
 use queue_limit::QueueLimit;
-use redistribute::PeerBacklogRouter;
+use redistribute::BackendBalancer;
 use route::{Router, Routing};
-use sink::OrderingRegistration;
-use sink::Unchanged;
-use sink::{TENANT_HEADER, TenantRouting};
 
 /// An exporter that sends OTLP.
 pub trait OtlpExporter: Send + Sync + 'static {
@@ -147,10 +145,8 @@ impl EndpointIdentity for Target {
 /// Adapts an OTLP exporter to the `Writer` trait.
 pub struct ExportWriter<E> {
     router: Option<Arc<Router>>,
-    /// Set only in a cluster.
-    transfers: Option<Arc<Transfers<QueuedTelemetry>>>,
-    /// Set only in a cluster.
-    ordering: Option<MetricOrdering>,
+    /// Set only in a cluster, for an exporter that orders metrics.
+    push_group: Option<PushGroup>,
     /// The history of each Kafka queue, by its directory.
     kafka_histories: Mutex<HashMap<PathBuf, Arc<KafkaHistory>>>,
     batch_limits: Arc<BatchLimits>,
@@ -169,7 +165,6 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
     type Output = Otlp;
     type Payload = QueuedTelemetry;
     type Endpoint = Target;
-    type Delivery = RunningEndpoint;
 
     fn new(
         arguments: &E::Arguments,
@@ -185,16 +180,22 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         let batch_limits = of_load_balancer.unwrap_or_else(|| BatchLimits::new(setup));
         let input = LimitedInput { input, batch_limits: batch_limits.clone() };
 
-        let transfers = Transfers::new(setup);
         let kafka_histories = Mutex::default();
-        let ordering = E::ORDERS_METRICS.then(|| MetricOrdering::new(setup)).flatten();
-        let writer = Self { router, transfers, ordering, kafka_histories, batch_limits, kind: PhantomData };
+        let is_ordered = E::ORDERS_METRICS && setup.services().get::<Cluster>().is_some();
+        let push_group = is_ordered.then(|| PushGroup::new(setup));
+        let writer = Self { router, push_group, kafka_histories, batch_limits, kind: PhantomData };
         writer.update(arguments);
         Ok((writer, input))
     }
 
     fn update(&self, arguments: &E::Arguments) {
-        self.ordering.iter().for_each(|ordering| ordering.update(E::clustering(arguments)));
+        if let Some(group) = &self.push_group {
+            group.update(E::clustering(arguments).map(|block| block.enabled));
+        }
+    }
+
+    fn ordering(&self, _: &Setup) -> Option<OrderingSpec> {
+        Some(OrderingSpec { push_group: self.push_group.clone()?, remove_unshared: Box::new(|_| {}) })
     }
 
     fn set_consumers(&self, arguments: &E::Arguments, outputs_by_name: &[NamedConsumer<'_, Otlp>]) {
@@ -239,7 +240,7 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         target: &Target,
         dir: &Path,
         setup: &Setup,
-    ) -> Result<StartedEndpoint<Self>, BuildError> {
+    ) -> Result<EndpointSpec<Otlp, QueuedTelemetry>, BuildError> {
         let url = &*Self::display_url(target);
         let labels = [("data_type", target.kind.name()), ("endpoint", &*target.address), ("url", url)];
         let labels = labels.into_iter().filter(|(_, value)| !value.is_empty());
@@ -278,11 +279,11 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         };
         let per_request = target.auth.from_origin.iter().map(auth::headers::OriginHeader::name);
         let per_request = per_request.chain(target.tenant.as_ref().map(|_| TENANT_HEADER));
-        let mut kafka_history = None;
+        let mut monitor: Option<Arc<dyn Monitor>> = None;
         let transport = match &target.transport {
             TransportConfig::Kafka(destination) => {
                 let history = self.kafka_histories.lock().entry(dir.to_owned()).or_default().clone();
-                kafka_history = Some(history.clone());
+                monitor = Some(history.clone());
                 Transport::Kafka(KafkaSender::new(destination, history))
             }
             TransportConfig::S3(uploader) => {
@@ -294,8 +295,8 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
         };
         let memory = config.buffer.memory_bytes as u64;
         let opened = OpenedDelivery::new(&config, |_| counters).map_err(net::classified)?;
-        let ordering = self.ordering.as_ref().filter(|_| target.needs_order());
-        if ordering.is_some() {
+        let push_group = self.push_group.clone().filter(|_| target.needs_order());
+        if push_group.is_some() {
             opened.enable_coordination();
         }
         let queue = opened.endpoint().clone();
@@ -316,41 +317,24 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
 
         // The name includes the signal.
         let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: Tolerance::None };
-        let transfer = self.transfers.as_ref().map(|transfers| {
-            let adapter =
-                ordering.map_or_else(|| Arc::new(Unchanged) as _, |ordering| ordering.backlog_adapter(name));
-            let transfer = if target.may_queue_credentials() {
-                transfers.register_confidential(scope, &queue, adapter)
+        let order = if push_group.is_some() { ordering::by_source(scope, target, dir) } else { Order::Any };
+        let delivery = opened.start(sender.clone(), &Handle::current());
+        let spec = QueueSpec {
+            tolerance: scope.tolerance,
+            tenant,
+            coverage: if E::IS_LOAD_BALANCED { ProbeCoverage::Backend } else { ProbeCoverage::Partial },
+            backlog: if target.may_queue_credentials() {
+                Backlog::OnlyEncrypted
             } else {
-                transfers.register_with(scope, &queue, adapter)
-            };
-
-            let transfer = match &self.router {
-                Some(router) => transfer.with_router(
-                    TransferScope { name: target.kind.name(), ..scope },
-                    Arc::new(PeerBacklogRouter::new(router.clone(), target)),
-                ),
-                None => transfer,
-            };
-
-            let prober = sender.clone();
-            let coverage = if E::IS_LOAD_BALANCED { ProbeCoverage::Backend } else { ProbeCoverage::Partial };
-            transfer.with_probe(coverage, move |headers| prober.clone().probe(headers))
-        });
-
-        let registration = ordering.map(|ordering| ordering.register(scope, target, &sender, dir));
-        if let Some((registration, transfer)) = registration.as_ref().zip(transfer.as_ref()) {
-            registration.report_waits_to(transfer.impairment());
-        }
-
-        let delivery = RunningEndpoint {
-            transfer,
-            ordering: registration,
-            delivery: opened.start(sender, &Handle::current()),
-            redistribution: self.router.clone().map(|router| (router, target.clone())),
-            kafka_history,
-            syslog_sender: None,
-            _metrics: metrics,
+                Backlog::Transferable
+            },
+            order,
+            balancer: self
+                .router
+                .clone()
+                .map(|router| Arc::new(BackendBalancer { router, target: target.clone() }) as _),
+            monitor,
+            ..QueueSpec::new(delivery, metrics, move |headers| sender.clone().probe(headers))
         };
         let input = QueueInput {
             queue,
@@ -360,11 +344,11 @@ impl<E: OtlpExporter> Writer for ExportWriter<E> {
             target: target.clone(),
             next_source: AtomicU64::new(ORDERED + 1),
             payload_limit: None,
-            push_group: ordering.map(MetricOrdering::group),
+            push_group,
             last_arrival: <_>::default(),
             batch_limits: self.batch_limits.clone(),
         };
-        Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
+        Ok(EndpointSpec { queue: spec, consumer: Arc::new(input), connection_check })
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {
@@ -447,71 +431,6 @@ impl Target {
         }
     }
 }
-
-/// A running endpoint.
-pub struct RunningEndpoint {
-    delivery: Delivery<QueuedTelemetry>,
-    /// The router that redistributes undelivered data if this backend is removed.
-    redistribution: Option<(Arc<Router>, Target)>,
-    /// Moves the backlog to another node when this one leaves its cluster.
-    transfer: Option<Transfer<QueuedTelemetry>>,
-    ordering: Option<OrderingRegistration<QueuedTelemetry>>,
-    kafka_history: Option<Arc<KafkaHistory>>,
-    syslog_sender: Option<Arc<syslog::Sender>>,
-    /// The endpoint's metrics, which are unregistered when it is dropped.
-    _metrics: MetricSets,
-}
-
-impl RunningDelivery for RunningEndpoint {
-    fn status(&self) -> Status {
-        let mut status = self.delivery.endpoint().status();
-        if let Some(history) = &self.kafka_history {
-            history.add_outage(&mut status);
-        }
-        status
-    }
-
-    fn stall(&self) -> Option<EndpointError> {
-        self.syslog_sender.as_ref()?.stall()
-    }
-
-    async fn shutdown(self, deadline: Duration) -> DrainResult {
-        let removed = self.redistribution.filter(|(router, target)| !router.contains(&target.address));
-        let Some((router, target)) = removed else {
-            return OrderingRegistration::shut_down(self.ordering, self.delivery, deadline).await;
-        };
-        self.transfer.iter().for_each(Transfer::withdraw);
-
-        let queue = self.delivery.endpoint().clone();
-        let undelivered = self.delivery.shutdown_for_handover(deadline.min(REMOVED_BACKEND_TIMEOUT)).await;
-        let undelivered = redistribute::redistribute(undelivered, router, target).await;
-
-        // The other queues accept nothing once the node has begun to exit.
-        match &self.transfer {
-            Some(transfer) => transfer.ship_if_exiting(&queue, undelivered).await,
-            None => undelivered.drained,
-        }
-    }
-
-    fn dead_letters(&self) -> Arc<DeadLetters> {
-        self.delivery.endpoint().dead_letters()
-    }
-
-    fn impairment(&self) -> Option<&Arc<Impairment>> {
-        self.transfer.as_ref().map(Transfer::impairment)
-    }
-
-    async fn evacuate(self) -> DrainResult {
-        OrderingRegistration::evacuate(self.ordering, self.transfer, self.delivery).await
-    }
-
-    async fn exit(self) -> DrainResult {
-        OrderingRegistration::exit(self.ordering, self.transfer, self.delivery).await
-    }
-}
-
-/// How long a removed backend is given to accept queued data. It may still be shutting down gracefully.
-const REMOVED_BACKEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Debug information for the UI.
 #[derive(Block, Clone, Debug, PartialEq)]

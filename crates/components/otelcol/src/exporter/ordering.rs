@@ -4,19 +4,12 @@
 //! The data stays on the node that receives it. A resource exports rarely enough for the queues to take turns.
 
 use std::path::Path;
-use std::sync::Arc;
 
-use cluster::Cluster;
-use component::Setup;
-use sink::{
-    BacklogAdapter, BacklogWait, Destination, EndpointKey, OrderingRegistration, PushGroup, QueueOrdering,
-    TransferScope, Unchanged,
-};
+use sink::{Destination, EndpointKey, Order, TransferScope};
 use syntax::Block;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::protocol::Sender;
-use super::{QueuedTelemetry, Target};
+use super::Target;
 
 /// Overrides which nodes of a cluster keep metrics in order together. Without this block, those with the same
 /// destination do.
@@ -28,52 +21,10 @@ pub struct Clustering {
     pub enabled: bool,
 }
 
-/// The ordering of one exporter.
-pub(super) struct MetricOrdering {
-    queues: QueueOrdering<QueuedTelemetry>,
-    group: PushGroup,
-}
+/// Returns the order of the metrics of `target`, whose default directory is `dir`.
+pub(super) fn by_source(scope: TransferScope<'_>, target: &Target, dir: &Path) -> Order {
+    let key = EndpointKey::new(scope);
+    let hash = xxh3_64_with_seed(target.url.identity().as_bytes(), key.to_hashes()[0]);
 
-impl MetricOrdering {
-    /// Starts responding to peers. Returns `None` outside a cluster.
-    pub fn new(setup: &Setup) -> Option<Self> {
-        let cluster = Cluster::clone(&*setup.services().get::<Cluster>()?);
-        let group = PushGroup::new(setup);
-
-        let queues = QueueOrdering::new(cluster, setup.id(), BacklogWait::of(setup), group.clone(), |_| {});
-        Some(Self { queues, group })
-    }
-
-    pub fn update(&self, clustering: Option<&Clustering>) {
-        self.group.update(clustering.map(|block| block.enabled));
-    }
-
-    pub fn group(&self) -> PushGroup {
-        self.group.clone()
-    }
-
-    pub fn backlog_adapter(&self, name: &str) -> Arc<dyn BacklogAdapter<QueuedTelemetry>> {
-        self.queues.backlog_adapter(name, Arc::new(Unchanged))
-    }
-
-    /// Orders the queue of `sender`, whose default directory is `dir`.
-    pub fn register(
-        &self,
-        scope: TransferScope<'_>,
-        target: &Target,
-        sender: &Arc<Sender>,
-        dir: &Path,
-    ) -> OrderingRegistration<QueuedTelemetry> {
-        let key = EndpointKey::new(scope);
-        let hash = xxh3_64_with_seed(target.url.identity().as_bytes(), key.to_hashes()[0]);
-
-        let prober = sender.clone();
-        let probe = move || prober.clone().probe(String::new());
-        self.queues.register(
-            sender.endpoint.clone(),
-            Destination { key, hash },
-            &target.queue.queue_path(dir),
-            probe,
-        )
-    }
+    Order::BySource { destination: Destination { key, hash }, directory: target.queue.queue_path(dir) }
 }

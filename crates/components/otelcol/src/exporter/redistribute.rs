@@ -8,6 +8,8 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use delivery::{EnqueueError, Log, Payload as _, Undelivered};
+use futures_util::FutureExt as _;
+use futures_util::future::BoxFuture;
 use model::Receipt;
 use model::flow::{Consume as _, Downstream as _};
 use otlp::Kind;
@@ -23,23 +25,33 @@ const READ_WINDOW_BYTES: usize = 16 << 20;
 /// require writing to disk.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Routes the queue that a leaving node has for a backend which this node lacks.
-pub(super) struct PeerBacklogRouter {
-    router: Arc<Router>,
-    kind: Kind,
-    origin_headers: Vec<OriginHeader>,
+/// The load balancer as one of its backends uses it.
+pub(super) struct BackendBalancer {
+    pub router: Arc<Router>,
+    pub target: Target,
 }
 
-impl PeerBacklogRouter {
-    /// Creates the router for the signal of `target`.
-    pub fn new(router: Arc<Router>, target: &Target) -> Self {
-        Self { router, kind: target.kind, origin_headers: target.auth.from_origin.clone() }
+impl sink::Balancer<QueuedTelemetry> for BackendBalancer {
+    fn name(&self) -> &str {
+        self.target.kind.name()
+    }
+
+    fn is_backend_removed(&self) -> bool {
+        !self.router.contains(&self.target.address)
+    }
+
+    fn redistribute(
+        &self,
+        undelivered: Undelivered<QueuedTelemetry>,
+    ) -> BoxFuture<'_, Undelivered<QueuedTelemetry>> {
+        redistribute(undelivered, self.router.clone(), self.target.clone()).boxed()
     }
 }
 
-impl sink::BacklogRouter<QueuedTelemetry> for PeerBacklogRouter {
+/// Routes the queue that a leaving node has for a backend which this node lacks.
+impl sink::BacklogRouter<QueuedTelemetry> for BackendBalancer {
     fn has_capacity(&self) -> bool {
-        self.router.all_have_capacity(self.kind)
+        self.router.all_have_capacity(self.target.kind)
     }
 
     fn route(&self, payloads: Vec<QueuedTelemetry>, _: &Receipt) -> Result<(), EnqueueError> {
@@ -48,7 +60,7 @@ impl sink::BacklogRouter<QueuedTelemetry> for PeerBacklogRouter {
         let receipt = Receipt::replayable(move |is_acknowledged| {
             let _is_awaited = result_tx.send(is_acknowledged).is_ok();
         });
-        route_and_flush(&self.router, self.kind, &self.origin_headers, &payloads, receipt);
+        route_and_flush(&self.router, self.target.kind, &self.target.auth.from_origin, &payloads, receipt);
 
         // After the timeout the data is still queued, so the leaving node must not send it again.
         if result_rx.recv_timeout(TIMEOUT).unwrap_or(true) { Ok(()) } else { Err(EnqueueError::Full) }
@@ -56,7 +68,7 @@ impl sink::BacklogRouter<QueuedTelemetry> for PeerBacklogRouter {
 }
 
 /// Redistributes the logs of the removed `target`, and returns what remains.
-pub(super) async fn redistribute(
+async fn redistribute(
     mut undelivered: Undelivered<QueuedTelemetry>,
     router: Arc<Router>,
     target: Target,

@@ -9,6 +9,9 @@ use sink::{EndpointKey, Tolerance, TransferScope};
 use super::EndpointConfig;
 use super::arguments::Endpoint;
 
+/// As on a single node, a backlog follows an endpoint whose tenant was corrected.
+pub(super) const TOLERANCE: Tolerance = Tolerance::NameOrTenant;
+
 /// Returns the identity of an endpoint in messages to other nodes.
 pub(super) fn identify(name: &str, config: &EndpointConfig) -> Destination {
     let endpoint = &config.endpoint;
@@ -21,12 +24,8 @@ pub(super) fn identify(name: &str, config: &EndpointConfig) -> Destination {
         ("url", &endpoint.url.identity()),
         ("user", user),
     ]);
-    Destination { key: EndpointKey::new(scope(name, tenant.as_ref())), hash: parts.stable_hash() }
-}
-
-/// As on a single node, a backlog follows an endpoint whose tenant was corrected.
-pub(super) fn scope<'a>(name: &'a str, tenant: Option<&'a HeaderValue>) -> TransferScope<'a> {
-    TransferScope { name, tenant, tolerance: Tolerance::NameOrTenant }
+    let scope = TransferScope { name, tenant: tenant.as_ref(), tolerance: TOLERANCE };
+    Destination { key: EndpointKey::new(scope), hash: parts.stable_hash() }
 }
 
 /// Returns the tenant of an endpoint. Among endpoints whose names change with their order, the user counts as

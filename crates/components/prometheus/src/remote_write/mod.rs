@@ -23,13 +23,13 @@ use model::Batch;
 use model::flow::{Consume, Samples, Signal as _, Visitor};
 use net::{CloudAuthConfig, HttpClientConfig, HttpUrl};
 use remote_write::{
-    BufferConfig, Config, Content, DeadLetters, Delivery, DrainResult, MetadataConfig, Metrics, Payload as _,
-    QueueConfig, QueuedBatch, Retention, SendOrder, SettingsHash, Status,
+    BufferConfig, Config, Content, Delivery, MetadataConfig, Metrics, Payload as _, QueueConfig, QueuedBatch,
+    Retention, SendOrder, SettingsHash,
 };
 use scrape::TargetRegistry;
 use sink::{
-    BacklogWait, EndpointIdentity, EndpointState, Impairment, OrderingRegistration, Outputs, ProbeCoverage,
-    PushGroup, QueueOrdering, RunningDelivery, StartedEndpoint, Transfer, Transfers, Writer,
+    EndpointIdentity, EndpointSpec, EndpointState, Order, OrderingSpec, Outputs, ProbeCoverage, PushGroup,
+    QueueSpec, Writer,
 };
 use syntax::Block;
 use tokio::runtime::Handle;
@@ -55,10 +55,6 @@ pub struct RemoteWrite {
     metrics: Metrics,
     series: Arc<ActiveSeries>,
     sent: Arc<SentSeries>,
-    /// Set only in a cluster.
-    transfers: Option<Arc<Transfers<QueuedBatch>>>,
-    /// Set only in a cluster.
-    ordering: Option<QueueOrdering<QueuedBatch>>,
     /// Set only in a cluster.
     moved: Option<Arc<MovedSeries>>,
     /// Set only in a cluster.
@@ -97,7 +93,6 @@ impl Writer for RemoteWrite {
     type Output = Samples;
     type Payload = QueuedBatch;
     type Endpoint = EndpointConfig;
-    type Delivery = RunningEndpoint;
 
     fn unstable_features(arguments: &Arguments) -> Vec<UnstableFeature> {
         arguments.endpoint.iter().filter_map(Endpoint::unstable_feature).collect()
@@ -111,20 +106,7 @@ impl Writer for RemoteWrite {
         let metrics = Metrics::register(setup.registry()).map_err(BuildError::new)?;
         let series = Arc::new(ActiveSeries::register(setup.registry()).map_err(BuildError::new)?);
         let cluster = setup.services().get::<Cluster>();
-        let targets = setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default();
         let push_group = PushGroup::new(setup);
-        let ordering = cluster.as_deref().map(|cluster| {
-            let remove_unshared = move |sources: &mut Vec<u64>| targets.remove_unshared(sources);
-            QueueOrdering::new(
-                cluster.clone(),
-                setup.id(),
-                BacklogWait::of(setup),
-                push_group.clone(),
-                remove_unshared,
-            )
-        });
-        let transfers = Transfers::new(setup);
-
         let moved =
             cluster.as_deref().map(|cluster| MovedSeries::start(cluster, setup.id(), outputs.clone()));
 
@@ -146,7 +128,7 @@ impl Writer for RemoteWrite {
         });
         let input = RemoteWriteInput(forwarding.as_ref().map_or(local, Forwarding::input));
 
-        let writer = Self { metrics, series, sent, transfers, ordering, moved, forwarding, push_group };
+        let writer = Self { metrics, series, sent, moved, forwarding, push_group };
         writer.update(arguments);
         Ok((writer, input))
     }
@@ -183,18 +165,26 @@ impl Writer for RemoteWrite {
         (&endpoint_config.endpoint.http_client, Some(&endpoint_config.endpoint.cloud_auth))
     }
 
+    fn ordering(&self, setup: &Setup) -> Option<OrderingSpec> {
+        let targets = setup.services().get::<TargetRegistry>().as_deref().cloned().unwrap_or_default();
+        Some(OrderingSpec {
+            push_group: self.push_group.clone(),
+            remove_unshared: Box::new(move |sources| targets.remove_unshared(sources)),
+        })
+    }
+
     fn start(
         &self,
         name: &str,
         endpoint_config: &EndpointConfig,
         dir: &Path,
         setup: &Setup,
-    ) -> Result<StartedEndpoint<Self>, BuildError> {
+    ) -> Result<EndpointSpec<Samples, QueuedBatch>, BuildError> {
         let EndpointConfig { endpoint, external_labels, retention, .. } = endpoint_config;
         let poster = Poster::new(endpoint, setup)?;
         let connection_check = poster.connection_check();
         let mut config = config(name, endpoint, external_labels, dir).map_err(BuildError::new)?;
-        config.is_clustered = self.ordering.is_some();
+        config.is_clustered = setup.services().get::<Cluster>().is_some();
         config.retention = *retention;
         let delivery =
             Delivery::start(config, poster, &self.metrics, &Handle::current()).map_err(net::classified)?;
@@ -211,28 +201,8 @@ impl Writer for RemoteWrite {
             delivery.consumer()
         };
 
-        let transfer =
-            self.transfers.as_ref().zip(self.ordering.as_ref()).map(|(transfers, ordering)| {
-                register_transfer(transfers, ordering, endpoint_config, &delivery)
-            });
-        let ordering = self.ordering.as_ref().map(|ordering| {
-            let route = delivery.route();
-            ordering.register(
-                delivery.queue(),
-                destination::identify(name, endpoint_config),
-                dir,
-                move || {
-                    let route = route.clone();
-                    async move { route.probe().await }
-                },
-            )
-        });
-        if let Some((ordering, transfer)) = ordering.as_ref().zip(transfer.as_ref()) {
-            ordering.report_waits_to(transfer.impairment());
-        }
-
-        let delivery = RunningEndpoint { delivery, transfer, ordering };
-        Ok(StartedEndpoint { delivery, consumer, connection_check })
+        let queue = describe_queue(name, endpoint_config, dir, delivery);
+        Ok(EndpointSpec { queue, consumer, connection_check })
     }
 
     fn update(&self, arguments: &Arguments) {
@@ -266,61 +236,36 @@ fn modifies_labels(rule: &RuleBlock) -> bool {
     !matches!(rule.action.to_lowercase().as_str(), "keep" | "drop" | "keepequal" | "dropequal")
 }
 
-fn register_transfer(
-    transfers: &Arc<Transfers<QueuedBatch>>,
-    ordering: &QueueOrdering<QueuedBatch>,
+fn describe_queue(
+    name: &str,
     config: &EndpointConfig,
-    delivery: &Delivery,
-) -> Transfer<QueuedBatch> {
-    let queue = delivery.queue();
-    let tenant = destination::static_tenant(config);
-    let scope = destination::scope(&queue.name, tenant.as_ref());
-
-    let coverage =
-        if config.endpoint.tenant.is_some() { ProbeCoverage::Partial } else { ProbeCoverage::Complete };
+    dir: &Path,
+    mut delivery: Delivery,
+) -> QueueSpec<QueuedBatch> {
     let route = delivery.route();
-    let adapter = ordering.backlog_adapter(&queue.name, delivery.backlog_adapter());
-    transfers.register_with(scope, &queue, adapter).with_probe(coverage, move |tenant| {
+    let probe = move |tenant: String| {
         let route = route.clone();
         async move { route.probe_tenant(&tenant).await }
-    })
-}
+    };
+    let adapter = delivery.backlog_adapter();
+    let tasks = delivery.take_tasks();
+    let (queue, metrics) = delivery.into_queue();
 
-/// A running endpoint.
-pub struct RunningEndpoint {
-    delivery: Delivery,
-    /// Its registration for sending and receiving backlog transfers.
-    transfer: Option<Transfer<QueuedBatch>>,
-    ordering: Option<OrderingRegistration<QueuedBatch>>,
-}
-
-impl RunningDelivery for RunningEndpoint {
-    fn status(&self) -> Status {
-        self.delivery.status()
-    }
-
-    async fn shutdown(self, deadline: Duration) -> DrainResult {
-        drop(self.transfer);
-        let (queue, _metrics) = self.delivery.into_queue();
-        OrderingRegistration::shut_down(self.ordering, queue, deadline).await
-    }
-
-    fn dead_letters(&self) -> Arc<DeadLetters> {
-        self.delivery.queue().dead_letters()
-    }
-
-    fn impairment(&self) -> Option<&Arc<Impairment>> {
-        self.transfer.as_ref().map(Transfer::impairment)
-    }
-
-    async fn evacuate(self) -> DrainResult {
-        let (queue, _metrics) = self.delivery.into_queue();
-        OrderingRegistration::evacuate(self.ordering, self.transfer, queue).await
-    }
-
-    async fn exit(self) -> DrainResult {
-        let (queue, _metrics) = self.delivery.into_queue();
-        OrderingRegistration::exit(self.ordering, self.transfer, queue).await
+    QueueSpec {
+        tenant: destination::static_tenant(config),
+        tolerance: destination::TOLERANCE,
+        coverage: if config.endpoint.tenant.is_some() {
+            ProbeCoverage::Partial
+        } else {
+            ProbeCoverage::Complete
+        },
+        adapter,
+        order: Order::BySource {
+            destination: destination::identify(name, config),
+            directory: dir.to_owned(),
+        },
+        tasks,
+        ..QueueSpec::new(queue, metrics, probe)
     }
 }
 

@@ -20,10 +20,7 @@ use delivery::{
 use model::flow::{Consume, Visitor};
 use model::profiles::{Profile, Profiles};
 use net::{CloudAuthConfig, Http2Use, HttpClientConfig, HttpUrl};
-use sink::{
-    EndpointIdentity, EndpointState, Outputs, Poster, PosterConfig, ProbeCoverage, QueuedEndpoint,
-    StartedEndpoint, TransferScope, Transfers, Writer,
-};
+use sink::{EndpointIdentity, EndpointSpec, EndpointState, Outputs, Poster, PosterConfig, QueueSpec, Writer};
 use tokio::runtime::Handle;
 
 use crate::ProfilesReceiver;
@@ -52,8 +49,6 @@ pub struct Exports {
 /// The state that all endpoints of a component share.
 pub struct Write {
     external_labels: Arc<ArcSwap<Vec<(String, String)>>>,
-    /// Set only in a cluster.
-    transfers: Option<Arc<Transfers<QueuedProfile>>>,
 }
 
 impl EndpointIdentity for Endpoint {
@@ -76,14 +71,13 @@ impl Writer for Write {
     type Output = Profiles;
     type Payload = QueuedProfile;
     type Endpoint = Endpoint;
-    type Delivery = QueuedEndpoint<QueuedProfile>;
 
     fn new(
         arguments: &Arguments,
-        setup: &Setup,
+        _: &Setup,
         outputs: Arc<Outputs<Profiles>>,
     ) -> Result<(Self, impl Consume<Profiles> + 'static), BuildError> {
-        let writer = Self { external_labels: Arc::default(), transfers: Transfers::new(setup) };
+        let writer = Self { external_labels: Arc::default() };
         writer.update(arguments);
         let external_labels = writer.external_labels.clone();
         Ok((writer, WriteInput { external_labels, outputs }))
@@ -114,7 +108,7 @@ impl Writer for Write {
         endpoint: &Endpoint,
         dir: &Path,
         setup: &Setup,
-    ) -> Result<StartedEndpoint<Self>, BuildError> {
+    ) -> Result<EndpointSpec<Profiles, QueuedProfile>, BuildError> {
         let queue_metrics = setup.metrics().with_labels([("endpoint", name)]);
         let counters =
             sink::queue_counters(&queue_metrics, QueuedProfile::ROW_NAME).map_err(BuildError::new)?;
@@ -135,21 +129,13 @@ impl Writer for Write {
         let connection_check = poster.connection_check();
         let opened =
             OpenedDelivery::new(&config(name, endpoint, dir), |_| counters).map_err(net::classified)?;
-        let queue = opened.endpoint().clone();
         let pyroscope =
             Arc::new(Pyroscope { poster, metrics: metrics.clone(), remote_timeout: endpoint.remote_timeout });
 
-        let prober = pyroscope.clone();
-        let scope = TransferScope::new(name, tenant.as_ref());
-        let transfer = self.transfers.as_ref().map(|transfers| {
-            transfers
-                .register(scope, &queue)
-                .with_probe(ProbeCoverage::Complete, move |_| prober.clone().probe())
-        });
-
-        let delivery =
-            QueuedEndpoint::new(opened.start(pyroscope, &Handle::current()), transfer, queue_metrics);
-        Ok(StartedEndpoint { delivery, consumer: Arc::new(QueueInput(queue, metrics)), connection_check })
+        let consumer = Arc::new(QueueInput(opened.endpoint().clone(), metrics));
+        let delivery = opened.start(pyroscope.clone(), &Handle::current());
+        let queue = QueueSpec::new(delivery, queue_metrics, move |_| pyroscope.clone().probe());
+        Ok(EndpointSpec { queue: QueueSpec { tenant, ..queue }, consumer, connection_check })
     }
 
     fn update(&self, arguments: &Arguments) {

@@ -29,7 +29,8 @@ use tracing::Instrument as _;
 
 use transfer::Adapter;
 
-use crate::{EndpointKey, Impairment};
+use crate::EndpointKey;
+use crate::transfer::Impairment;
 use absent::AbsentNodes;
 use component::Setup;
 use flags::{BacklogFlags, FlaggingAdapter, Origin};

@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout};
 
 use super::messages::Request;
 use super::{BacklogReporter, BacklogSource, PeerClient};
-use crate::{Impairment, Transfer};
+use crate::transfer::{Impairment, Transfer};
 
 /// How long a leaving node waits for its peers to acknowledge that it keeps a backlog.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(1);

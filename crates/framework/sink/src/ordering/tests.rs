@@ -150,7 +150,7 @@ impl TestCluster {
         let (destination, route) = (Destination { key, hash: key.identity }, delivery.route());
         let registration = ordering.register(delivery.queue(), destination, &directory, move || {
             let route = route.clone();
-            async move { route.probe().await }
+            async move { route.probe_tenant("").await }
         });
         (delivery, registration)
     }

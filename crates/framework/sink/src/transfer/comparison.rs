@@ -133,7 +133,7 @@ impl<P: Payload> Transfers<P> {
                 impairment.begin(&self.component, &endpoint.name, &cause);
 
                 // The first transfer waits for the targets to move, so that it includes their last scrapes.
-                if is_impaired && !peers.names.is_empty() && endpoint.sharing.allows_all(&self.cluster) {
+                if is_impaired && !peers.names.is_empty() && endpoint.backlog.allows_all(&self.cluster) {
                     impairment.request_transfer();
                 }
             }

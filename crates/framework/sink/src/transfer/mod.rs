@@ -26,10 +26,11 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
-use transfer::{Adapter, NodeName, Peers as _, ReceiveError, Receiver, Reply, Unchanged};
+use transfer::{Adapter, NodeName, Peers as _, ReceiveError, Receiver, Reply};
 
 use self::calls::SendLetters;
 use crate::endpoint_key::{EndpointKey, TransferScope};
+use crate::endpoint_spec::Backlog;
 use crate::writer::EXIT_DEADLINE;
 use calls::{GetSettings, ListEndpoints, SendFrame};
 pub use impairment::Impairment;
@@ -66,21 +67,13 @@ struct Registered<P: Payload> {
     queue: Weak<Endpoint<P>>,
     probe: OnceLock<Probe>,
     rerouting: OnceLock<Rerouting<P>>,
-    sharing: Sharing,
+    backlog: Backlog,
 }
 
-/// The peers to which an endpoint sends its data.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Sharing {
-    All,
-    /// Its data includes credentials.
-    Encrypted,
-}
-
-impl Sharing {
+impl Backlog {
     /// Returns whether the data may go to any current peer.
     fn allows_all(self, cluster: &Cluster) -> bool {
-        self == Self::All || cluster.is_encrypted()
+        self == Self::Transferable || cluster.is_encrypted()
     }
 }
 
@@ -111,37 +104,12 @@ impl<P: Payload> Transfers<P> {
     }
 
     /// Lets `queue` exchange backlogs until the result is dropped.
-    pub fn register(self: &Arc<Self>, scope: TransferScope<'_>, queue: &Arc<Endpoint<P>>) -> Transfer<P> {
-        self.register_with(scope, queue, Arc::new(Unchanged))
-    }
-
-    /// Like [`Transfers::register`], for payloads that change when they move.
-    pub fn register_with(
+    pub fn register(
         self: &Arc<Self>,
         scope: TransferScope<'_>,
         queue: &Arc<Endpoint<P>>,
         adapter: Arc<dyn Adapter<P>>,
-    ) -> Transfer<P> {
-        self.add(scope, queue, adapter, Sharing::All)
-    }
-
-    /// Like [`Transfers::register_with`], for a queue that may hold credentials. It is never transferred in
-    /// plain text.
-    pub fn register_confidential(
-        self: &Arc<Self>,
-        scope: TransferScope<'_>,
-        queue: &Arc<Endpoint<P>>,
-        adapter: Arc<dyn Adapter<P>>,
-    ) -> Transfer<P> {
-        self.add(scope, queue, adapter, Sharing::Encrypted)
-    }
-
-    fn add(
-        self: &Arc<Self>,
-        scope: TransferScope<'_>,
-        queue: &Arc<Endpoint<P>>,
-        adapter: Arc<dyn Adapter<P>>,
-        sharing: Sharing,
+        backlog: Backlog,
     ) -> Transfer<P> {
         let key = EndpointKey::new(scope);
         let receiver = Receiver::new(queue, adapter.clone());
@@ -152,7 +120,7 @@ impl<P: Payload> Transfers<P> {
             queue: Arc::downgrade(queue),
             probe: OnceLock::new(),
             rerouting: OnceLock::new(),
-            sharing,
+            backlog,
         });
         self.registry.lock().endpoints.push(endpoint.clone());
 
@@ -318,7 +286,7 @@ impl<P: Payload> Transfer<P> {
             router: self.endpoint.rerouting.get().map(|rerouting| rerouting.key),
             own_keys: self.transfers.keys(),
             allowed,
-            sharing: self.endpoint.sharing,
+            backlog: self.endpoint.backlog,
         }
     }
 }

@@ -6,9 +6,9 @@ use bytes::Bytes;
 use cluster::{Cluster, PeerError, State};
 use transfer::{NodeName, Peers, Reply, SendError, SettingsHash};
 
-use super::Sharing;
 use super::calls::{GetSettings, ListEndpoints, SendFrame};
 use crate::endpoint_key::EndpointKey;
+use crate::endpoint_spec::Backlog;
 
 /// How long a transfer that has run out of recipients waits for a lost node.
 const RETURN_WINDOW: Duration = Duration::from_secs(30);
@@ -24,7 +24,7 @@ pub(super) struct ClusterPeers {
     pub own_keys: Vec<EndpointKey>,
     /// The nodes that may receive the backlog, unless all may.
     pub allowed: Option<Vec<NodeName>>,
-    pub sharing: Sharing,
+    pub backlog: Backlog,
 }
 
 impl Peers for ClusterPeers {
@@ -35,7 +35,8 @@ impl Peers for ClusterPeers {
         let peers = self.cluster.peers();
         let is_allowed = |name: &str| self.allowed.as_ref().is_none_or(|nodes| nodes.contains(&name.into()));
         let others = peers.iter().filter(|peer| !peer.is_self && is_allowed(&peer.name));
-        let others = others.filter(|peer| self.sharing == Sharing::All || self.cluster.is_encrypted_to(peer));
+        let others =
+            others.filter(|peer| self.backlog == Backlog::Transferable || self.cluster.is_encrypted_to(peer));
 
         // A viewer may be unable to deliver for now, but the alternative is to lose the data.
         let has_participant = others.clone().any(|peer| peer.state == State::Participant);
@@ -46,7 +47,7 @@ impl Peers for ClusterPeers {
     fn expects_return(&self) -> bool {
         // A node that keeps running can transfer later.
         self.allowed.is_none()
-            && self.sharing.allows_all(&self.cluster)
+            && self.backlog.allows_all(&self.cluster)
             && self.cluster.lost_nodes().iter().any(|node| node.ago < RETURN_WINDOW)
     }
 

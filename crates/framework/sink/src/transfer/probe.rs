@@ -214,7 +214,7 @@ impl<P: Payload> Registered<P> {
     }
 
     async fn probe_for_peer(&self, cluster: &Cluster) -> Option<ProbeReply> {
-        let may_share = self.sharing.allows_all(cluster);
+        let may_share = self.backlog.allows_all(cluster);
         let queue = self.queue.upgrade()?;
         let partition = if may_share { queue.accepted_partition() } else { String::new() };
         let failure = self.send_probe(&partition).await.map(|failure| failure.kind);

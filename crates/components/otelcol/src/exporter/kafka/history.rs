@@ -10,6 +10,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
+use sink::Monitor;
 
 use super::delivered::{DeliveredItems, Fingerprint};
 
@@ -83,10 +84,12 @@ impl KafkaHistory {
             expires_at: Instant::now() + 3 * timeout,
         });
     }
+}
 
+impl Monitor for KafkaHistory {
     /// Adds a recent outage to the queue's status. The queue forgets it whenever another partition accepts
     /// a request.
-    pub(in crate::exporter) fn add_outage(&self, status: &mut Status) {
+    fn amend(&self, status: &mut Status) {
         let is_drained = status.pending_samples == 0 && status.disk_samples == 0;
         let mut outage = self.outage.lock();
         outage.take_if(|outage| is_drained || outage.expires_at <= Instant::now());
@@ -108,7 +111,7 @@ mod tests {
 
         for (pending_samples, is_reported) in [(1, true), (0, false), (1, false)] {
             let mut status = Status { pending_samples, ..Status::default() };
-            history.add_outage(&mut status);
+            history.amend(&mut status);
             assert_eq!(status.retrying.is_some(), is_reported);
         }
     }

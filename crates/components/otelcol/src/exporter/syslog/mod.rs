@@ -20,8 +20,7 @@ use model::flow::Consume;
 use net::{CloudAuthConfig, Dialer, HttpClientConfig, HttpUrl};
 use otlp::{Kind, Otlp};
 use sink::{
-    ConnectionCheck, EndpointIdentity, EndpointState, Outputs, ProbeCoverage, ProbeStart, StartedEndpoint,
-    TransferScope, Transfers, Writer,
+    ConnectionCheck, EndpointIdentity, EndpointSpec, EndpointState, Outputs, ProbeStart, QueueSpec, Writer,
 };
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
@@ -31,8 +30,7 @@ use super::payload::ORDERED;
 use super::protocol::WireFormat;
 use super::queue_limit::QueueLimit;
 use super::{
-    DebugInfo, EndpointInfo, ExporterInput, QueueInput, QueuedTelemetry, Retry, RunningEndpoint,
-    SendingQueue, Target,
+    DebugInfo, EndpointInfo, ExporterInput, QueueInput, QueuedTelemetry, Retry, SendingQueue, Target,
 };
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
@@ -40,8 +38,7 @@ use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
 use connection::Connection;
 use framing::Framing;
-pub(super) use sender::Sender;
-use sender::SyslogCounters;
+use sender::{Sender, SyslogCounters};
 
 /// The timeout that stands in for a disabled one.
 const NO_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
@@ -201,10 +198,7 @@ impl EndpointIdentity for Server {
 }
 
 /// The `otelcol.exporter.syslog` component.
-pub struct Syslog {
-    /// Set only in a cluster.
-    transfers: Option<Arc<Transfers<QueuedTelemetry>>>,
-}
+pub struct Syslog;
 
 impl Writer for Syslog {
     const NAME: &'static str = "otelcol.exporter.syslog";
@@ -217,14 +211,13 @@ impl Writer for Syslog {
     type Output = Otlp;
     type Payload = QueuedTelemetry;
     type Endpoint = Server;
-    type Delivery = RunningEndpoint;
 
     fn new(
         _: &Arguments,
-        setup: &Setup,
+        _: &Setup,
         outputs: Arc<Outputs<Otlp>>,
     ) -> Result<(Self, impl Consume<Otlp> + 'static), BuildError> {
-        Ok((Self { transfers: Transfers::new(setup) }, ExporterInput::All(outputs)))
+        Ok((Self, ExporterInput::All(outputs)))
     }
 
     fn exports(input: Consumer) -> Exports {
@@ -249,11 +242,11 @@ impl Writer for Syslog {
 
     fn start(
         &self,
-        name: &str,
+        _: &str,
         server: &Server,
         dir: &Path,
         setup: &Setup,
-    ) -> Result<StartedEndpoint<Self>, BuildError> {
+    ) -> Result<EndpointSpec<Otlp, QueuedTelemetry>, BuildError> {
         let Server { arguments, target } = server;
         let dialer = Dialer::with_tls_of(&target.http).map_err(BuildError::new)?;
         let url = Self::display_url(server);
@@ -296,21 +289,6 @@ impl Writer for Syslog {
         let prober = sender.clone();
         let connection_check = ConnectionCheck::new(move || prober.clone().probe());
 
-        let prober = sender.clone();
-        let transfer = self.transfers.as_ref().map(|transfers| {
-            let transfer = transfers.register(TransferScope::new(name, None), &queue);
-            transfer.with_probe(ProbeCoverage::Complete, move |_| prober.clone().probe())
-        });
-
-        let delivery = RunningEndpoint {
-            ordering: None,
-            transfer,
-            delivery: opened.start(sender.clone(), &Handle::current()),
-            redistribution: None,
-            kafka_history: None,
-            syslog_sender: Some(sender),
-            _metrics: sets,
-        };
         let input = QueueInput {
             push_group: None,
             last_arrival: <_>::default(),
@@ -323,7 +301,13 @@ impl Writer for Syslog {
             payload_limit: Some(request::PAYLOAD_LIMIT),
             batch_limits: Arc::default(),
         };
-        Ok(StartedEndpoint { delivery, consumer: Arc::new(input), connection_check })
+
+        let delivery = opened.start(sender.clone(), &Handle::current());
+        let queue = QueueSpec {
+            monitor: Some(sender.clone()),
+            ..QueueSpec::new(delivery, sets, move |_| sender.clone().probe())
+        };
+        Ok(EndpointSpec { queue, consumer: Arc::new(input), connection_check })
     }
 
     fn debug(endpoints: Vec<EndpointState>) -> DebugInfo {

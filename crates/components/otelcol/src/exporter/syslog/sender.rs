@@ -12,7 +12,7 @@ use delivery::{BuiltRequest, ClassifiedError, Endpoint, Outcome, Protocol, Respo
 use net::{BoxedStream, Dialer};
 use otlp::{Kind, LogRecord};
 use prometheus::IntCounter;
-use sink::EndpointError;
+use sink::{EndpointError, Monitor};
 use tokio::net::UdpSocket;
 use tokio::time::{Instant, timeout};
 
@@ -35,7 +35,7 @@ pub(super) struct SyslogCounters {
 }
 
 /// The state that all shards of the endpoint share.
-pub(in crate::exporter) struct Sender {
+pub(super) struct Sender {
     pub(super) arguments: Arguments,
     pub(super) dialer: Dialer,
     pub(super) connection: Connection,
@@ -128,14 +128,9 @@ impl Protocol for Sender {
     }
 }
 
-impl Sender {
-    /// Connects without sending a message.
-    pub async fn probe(self: Arc<Self>) -> Response {
-        self.send(&Request::default(), 0).await
-    }
-
+impl Monitor for Sender {
     /// Returns the error of a server that does not read. No request fails for that, because its batch waits.
-    pub fn stall(&self) -> Option<EndpointError> {
+    fn stall(&self) -> Option<EndpointError> {
         if self.connection.blocked_for() < self.arguments.effective_timeout() {
             return None;
         }
@@ -144,6 +139,13 @@ impl Sender {
         let message =
             format!("{address} has stopped reading; check whether the server is frozen or overloaded");
         Some(EndpointError::failing(message.into()))
+    }
+}
+
+impl Sender {
+    /// Connects without sending a message.
+    pub async fn probe(self: Arc<Self>) -> Response {
+        self.send(&Request::default(), 0).await
     }
 
     fn format(&self, record: &LogRecord<'_>) -> String {

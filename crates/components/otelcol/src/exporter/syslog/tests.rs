@@ -5,7 +5,6 @@ use std::ops::Range;
 use component::Services;
 use otlp::Telemetry;
 use serde_json::{Value, json};
-use sink::RunningDelivery as _;
 use tempfile::TempDir;
 use testkit::TEST_TIMEOUT;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
@@ -39,7 +38,7 @@ fn numbers(text: &str) -> Vec<u64> {
 }
 
 /// Starts an exporter, and returns it with the listener of its server.
-async fn start() -> (StartedEndpoint<Syslog>, TcpListener, TempDir) {
+async fn start() -> (EndpointSpec<Otlp, QueuedTelemetry>, TcpListener, TempDir) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();
 
@@ -54,7 +53,7 @@ async fn start() -> (StartedEndpoint<Syslog>, TcpListener, TempDir) {
 
     let dir = tempfile::tempdir().unwrap();
     let setup = Setup::detached("otelcol.exporter.syslog.x", dir.path(), Services::default());
-    let started = Syslog { transfers: None }.start("logs", &server, dir.path(), &setup).unwrap();
+    let started = Syslog.start("logs", &server, dir.path(), &setup).unwrap();
     (started, listener, dir)
 }
 
@@ -76,10 +75,10 @@ async fn stop_keeps_the_records_that_are_not_written() {
     // The server freezes after a few batches.
     let mut stream = BufReader::new(accept(&listener).await);
     while read_message(&mut stream).await < 499 {}
-    let drained = started.delivery.shutdown(Duration::ZERO).await;
+    let drained = started.queue.delivery.shutdown(Duration::ZERO).await;
 
-    // The check shares the connection, and would keep it open.
-    drop(started.connection_check);
+    // These share the connection, and would keep it open.
+    drop((started.connection_check, started.queue.probe, started.queue.monitor));
 
     let mut buffered = String::new();
     timeout(TEST_TIMEOUT, stream.read_to_string(&mut buffered)).await.unwrap().unwrap();

@@ -17,7 +17,8 @@ use tokio::time::{sleep, timeout};
 
 use super::Row;
 use crate::transfer::{NoEndpointWatch, lag};
-use crate::{ProbeCoverage, Tolerance, Transfer, TransferScope, Transfers};
+use crate::transfer::{Transfer, Transfers};
+use crate::{Backlog, ProbeCoverage, Tolerance, TransferScope};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PROMPT: Duration = Duration::from_millis(10);
@@ -112,7 +113,13 @@ impl Node {
         let delivery = opened.start(Arc::new(link), &Handle::current());
 
         let scope = TransferScope { name: "test", tenant: None, tolerance: Tolerance::None };
-        let transfer = Transfers::new(&setup).unwrap().register(scope, delivery.endpoint());
+        let transfers = Transfers::new(&setup).unwrap();
+        let transfer = transfers.register(
+            scope,
+            delivery.endpoint(),
+            Arc::new(::transfer::Unchanged),
+            Backlog::Transferable,
+        );
         let transfer = transfer.with_probe(ProbeCoverage::Complete, move |_| async move { link.probe() });
 
         Self { cluster, delivery, transfer }

@@ -11,7 +11,7 @@ use delivery::{
     BufferConfig, Codec, Config, Log, Losses, MalformedRecord, OpenedDelivery, QueueConfig, RecordHeader,
     Records, Undelivered, WhenFull, rows_on_disk,
 };
-use transfer::{NodeName, Peers, SendError, Shipped};
+use transfer::{NodeName, Peers, SendError, Shipped, Unchanged};
 
 use super::*;
 
