@@ -10,15 +10,13 @@ use otlp::{Kind, Otlp, Telemetry};
 use sink::Outputs;
 use sink::PushGroup;
 
+use super::Target;
 use super::metric_sources;
 use super::metric_sources::Scope;
 use super::metrics::Metrics;
 use super::payload::{ORDERED, QueuedTelemetry};
 use super::queue_limit::QueueLimit;
 use super::route::Router;
-use super::tenants;
-use super::{Target, TransportConfig};
-use crate::auth;
 use crate::batch_limit::BatchLimits;
 
 /// The exporter's input.
@@ -109,7 +107,7 @@ impl Consume<Otlp> for QueueInput {
         let now = wall_clock::since(UNIX_EPOCH).as_millis() as i64;
         let time = self.last_arrival.fetch_max(now, Ordering::Relaxed).max(now);
         let mut payloads = Vec::new();
-        for (headers, telemetry) in self.group(telemetry) {
+        for (headers, telemetry) in self.target.group(telemetry) {
             let pieces = telemetry.split(max_items, max_bytes);
             for (source, piece) in pieces.into_iter().flat_map(|piece| self.assign_sources(piece)) {
                 // The parts of a piece share their source, which keeps them in order.
@@ -147,48 +145,6 @@ impl QueueInput {
             }
             Kind::Traces | Kind::Logs => vec![(self.next_source.fetch_add(1, Ordering::Relaxed), telemetry)],
         }
-    }
-
-    /// Groups telemetry by the lines that are queued with it. A group that fails does not delay the others.
-    fn group(&self, telemetry: Telemetry) -> Vec<(Box<str>, Telemetry)> {
-        let groups = self.group_by_headers(telemetry);
-        if let Some(routing) = &self.target.tenant {
-            return groups
-                .into_iter()
-                .flat_map(|(lines, group)| tenants::group(routing, &lines, group))
-                .collect();
-        }
-        let TransportConfig::Kafka(destination) = &self.target.transport else { return groups };
-
-        groups.into_iter().flat_map(|(lines, group)| destination.group_by_topic(lines, group)).collect()
-    }
-
-    /// Groups telemetry by the headers that it must be sent with.
-    fn group_by_headers(&self, telemetry: Telemetry) -> Vec<(Box<str>, Telemetry)> {
-        if let TransportConfig::S3(uploader) = &self.target.transport {
-            return uploader.group(telemetry);
-        }
-        let origin_headers = &self.target.auth.from_origin;
-        if !self.target.forwards_metadata() {
-            return vec![(Box::default(), telemetry)];
-        }
-        let kind = telemetry.kind();
-        let mut groups: Vec<(Box<str>, Telemetry)> = Vec::new();
-        for part in telemetry.into_parts() {
-            let headers = auth::headers_for_origin(origin_headers, part.origin.as_deref());
-            let lines: String = match &self.target.transport {
-                TransportConfig::Kafka(destination) => destination.metadata_lines(part.origin.as_deref()),
-                TransportConfig::Direct | TransportConfig::S3(_) => {
-                    headers.iter().map(|(name, value)| format!("{name}: {value}\n")).collect()
-                }
-            };
-            let at = groups.iter().position(|(other, _)| **other == *lines).unwrap_or_else(|| {
-                groups.push((lines.into(), Telemetry::empty(kind)));
-                groups.len() - 1
-            });
-            groups[at].1.push(part);
-        }
-        groups
     }
 }
 

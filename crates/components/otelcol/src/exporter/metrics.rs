@@ -2,16 +2,36 @@
 
 use std::time::Duration;
 
-use delivery::{Counters, Status};
+use component::Setup;
+use delivery::{Counters, Payload as _, Status};
 use otlp::{Kind, Telemetry};
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
-use crate::own_metrics::{DEFAULT_BUCKETS, DURATION_BUCKETS, ITEM_BUCKETS};
+use super::{QueuedTelemetry, Target};
+use crate::own_metrics::{DEFAULT_BUCKETS, DURATION_BUCKETS, ITEM_BUCKETS, qualified_id};
 use crate::rpc::RpcMetrics;
 
 /// Buckets of `otelcol_exporter_queue_batch_send_size_bytes`.
 const BYTE_BUCKETS: &[f64] =
     &[10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2000.0, 3000.0, 4000.0, 5000.0, 6000.0];
+
+/// Registers the metrics of an endpoint of `component`, and the counters of its queue. `url` and `path` are the
+/// values of the labels `url` and `url_path`. Only HTTP exporters have the latter.
+pub(super) fn register(
+    component: &str,
+    target: &Target,
+    url: &str,
+    path: Option<&str>,
+    setup: &Setup,
+) -> Result<(MetricSets, Counters<usize>, Metrics), self_metrics::Error> {
+    let labels = [("data_type", target.kind.name()), ("endpoint", &*target.address), ("url", url)];
+    let endpoint = setup.metrics().with_labels(labels.into_iter().filter(|(_, value)| !value.is_empty()));
+    let sets = MetricSets::new(endpoint, &qualified_id(component, setup), target.url.parsed(), path);
+
+    let counters = sink::queue_counters(&sets.endpoint, QueuedTelemetry::ROW_NAME)?;
+    let metrics = Metrics::new(&sets, target.kind, &counters)?;
+    Ok((sets, counters, metrics))
+}
 
 /// The label sets of an endpoint's metrics. Dropping them unregisters the metrics.
 pub(super) struct MetricSets {
@@ -25,8 +45,7 @@ pub(super) struct MetricSets {
 }
 
 impl MetricSets {
-    /// `path` is the value of `url_path`, which only HTTP exporters have.
-    pub fn new(endpoint: self_metrics::Metrics, exporter: &str, url: &url::Url, path: Option<&str>) -> Self {
+    fn new(endpoint: self_metrics::Metrics, exporter: &str, url: &url::Url, path: Option<&str>) -> Self {
         let port = url.port_or_known_default().unwrap_or_default().to_string();
         let labels = [("server_address", url.host_str().unwrap_or_default()), ("server_port", port.as_str())];
         let server = endpoint.with_labels(labels);

@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use component::{BuildError, ClassifiedError, Setup};
-use delivery::{OpenedDelivery, Payload as _};
+use delivery::OpenedDelivery;
 use model::flow::Consume;
 use net::{CloudAuthConfig, Dialer, HttpClientConfig, HttpUrl};
 use otlp::{Kind, Otlp};
@@ -25,16 +25,13 @@ use sink::{
 use syntax::{Block, Stability};
 use tokio::runtime::Handle;
 
-use super::metrics::{MetricSets, Metrics};
+use super::input::QueueInput;
 use super::payload::ORDERED;
 use super::protocol::WireFormat;
 use super::queue_limit::QueueLimit;
-use super::{
-    DebugInfo, EndpointInfo, ExporterInput, QueueInput, QueuedTelemetry, Retry, SendingQueue, Target,
-};
+use super::{DebugInfo, EndpointInfo, ExporterInput, QueuedTelemetry, Retry, SendingQueue, Target, metrics};
 use crate::client::{ClientTls, Compression};
 use crate::output::DebugMetrics;
-use crate::own_metrics::qualified_id;
 use crate::{Consumer, Exports};
 use connection::Connection;
 use framing::Framing;
@@ -250,12 +247,8 @@ impl Writer for Syslog {
         let Server { arguments, target } = server;
         let dialer = Dialer::with_tls_of(&target.http).map_err(BuildError::new)?;
         let url = Self::display_url(server);
-        let sets = setup.metrics().with_labels([("data_type", Kind::Logs.name()), ("url", url.as_str())]);
-        // Like gRPC, syslog has no `url_path` label.
-        let sets = MetricSets::new(sets, &qualified_id(Self::NAME, setup), target.url.parsed(), None);
-        let counters =
-            sink::queue_counters(&sets.endpoint, QueuedTelemetry::ROW_NAME).map_err(BuildError::new)?;
-        let metrics = Metrics::new(&sets, Kind::Logs, &counters).map_err(BuildError::new)?;
+        let (sets, counters, metrics) =
+            metrics::register(Self::NAME, target, &url, None, setup).map_err(BuildError::new)?;
 
         let truncated = sets.endpoint.counter(
             "collector_exporter_syslog_truncated_messages_total",
