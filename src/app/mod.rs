@@ -33,10 +33,11 @@ use crate::cli::{RunFlags, print_stderr, use_color};
 use crate::registry;
 use crate::release::{COMMIT, DATE, VERSION};
 use crate::shutdown::{SignalAction, Signals};
-use admin::{
-    AccessControl, AllowedHosts, Api, ConnectionLimiter, Flows, Listener, Metrics, Phase, Rates, Reloader,
-};
+use admin::{AccessControl, AllowedHosts, Api, ConnectionLimiter, Listener, Metrics, Phase, Rates, Reloader};
 pub(crate) use credentials::read_cluster_key;
+use node_state::NodeState;
+use node_state::flows::Flows;
+use node_state::peer_query::PEER_QUERY_TIMEOUT;
 use self_telemetry::budget::Monitor;
 use self_telemetry::logging::Logging;
 use self_telemetry::scale::{LoadMetric, Node};
@@ -148,14 +149,14 @@ impl App {
         let cluster = clustering.as_ref().map(|clustering| clustering.cluster.clone());
         let targets = TargetRegistry::default();
         let access_control = access_control(&self.options.flags, address);
-        let cardinality = admin::Cardinality::default();
+        let writers = prometheus_components::remote_write::sent::WriterRegistry::default();
         let dead_letters = delivery::DeadLetterRegistry::default();
         dead_letters.register_metrics(metrics.registry())?;
         let inspection = prometheus_components::inspection::Inspection::default();
         let registries = Services::default()
             .with(inspection.clone())
             .with(targets.clone())
-            .with(cardinality.writers.clone())
+            .with(writers.clone())
             .with(dead_letters.clone())
             .with(alloy_positions::Inventory::read(&self.options.flags.storage_path));
         let alloy_positions = registries.get();
@@ -166,29 +167,33 @@ impl App {
         let phase = Phase::default();
         let reloader = Reloader::new(controller.clone(), &self.options.config);
         let name: Arc<str> = clustering::node_name(&self.options.flags.cluster).into();
-        let api = Api {
-            controller: controller.clone(),
-            registrations: registry::families().iter().copied().flatten().collect(),
+        let state = NodeState {
             name: name.clone(),
+            controller: controller.clone(),
+            cluster: cluster.clone(),
+            peer_timeout: PEER_QUERY_TIMEOUT,
+            targets,
+            writers,
+            inspection,
+            flows: Flows::new(name),
+            data_runtime: self.data.clone(),
+        };
+        let api = Api {
+            state,
+            registrations: registry::families().iter().copied().flatten().collect(),
             reloader: reloader.clone(),
             logging: self.logging.clone(),
-            cluster: cluster.clone(),
-            targets,
-            inspection,
             rates: Rates::default(),
-            flows: Flows::new(name),
             dead_ends: admin::DeadEnds::default(),
-            duplicates: admin::DuplicateScrapes::default(),
+            duplicates: diagnosis::duplicates::DuplicateScrapes::default(),
             history: admin::History::default(),
             dead_letters,
             flags: self.options.effective_flags.as_slice().into(),
-            cardinality,
+            cardinality: admin::Cardinality::default(),
             node,
             metrics,
             phase: phase.clone(),
-            peer_timeout: admin::PEER_QUERY_TIMEOUT,
             support_bundle_enabled: !flags.disable_support_bundle,
-            data_runtime: self.data.clone(),
         };
         admin::restore_records(&api, &flags.storage_path);
         self.data.spawn(api.rates.clone().run(controller.clone()));
@@ -200,7 +205,7 @@ impl App {
         self.data.spawn(self.logging.clone().forward());
         if let Some(cluster) = &cluster {
             admin::register_peer_handlers(&api, cluster);
-            self.data.spawn(api.duplicates.clone().run(api.clone()));
+            self.data.spawn(api.duplicates.clone().run(api.state.clone()));
         }
         let (stop, stopped) = watch::channel(false);
         let limiter = ConnectionLimiter::new(net::server::admin_connection_limit(), api.metrics.registry())?;
@@ -283,7 +288,10 @@ impl App {
     }
 
     fn admit(&self, api: &Api) {
-        let Api { controller, cluster: Some(cluster), targets, phase, .. } = api else { return };
+        let Api { state: NodeState { controller, cluster: Some(cluster), targets, .. }, phase, .. } = api
+        else {
+            return;
+        };
         if self.options.print_join_progress {
             tokio::spawn(join_progress::print_progress(cluster.clone(), targets.clone()));
         }

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use admin::diagnosis::{Diagnosis, Outcome, Step};
 use anyhow::Result;
 use clap::Args;
+use diagnosis::report::{Diagnosis, Outcome, Step};
 use serde_json::Value;
 
 use super::client::{ClientArgs, decode};

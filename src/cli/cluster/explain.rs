@@ -130,7 +130,7 @@ fn write_owner(text: &mut String, views: &[View]) -> fmt::Result {
 /// Writes the zones, the reason for the assignment, and the next candidates.
 fn write_placement(text: &mut String, target: &ExplainedTarget) -> fmt::Result {
     if let Some((target_zone, owner_zone)) = zones(target) {
-        write_line(text, "zone", admin::compare_zones(target_zone, owner_zone))?;
+        write_line(text, "zone", node_state::ownership::compare_zones(target_zone, owner_zone))?;
     }
 
     let Some((first, others)) = target.candidates.split_first() else { return Ok(()) };

@@ -2,29 +2,32 @@
 //! runtime, and moves slow work to the data runtime.
 
 mod access;
-mod advice;
 mod api;
 mod dead_ends;
 pub mod diff;
 mod listener;
 mod membership;
-pub mod plan;
 mod reload;
 mod response_memory;
 mod response_stream;
 #[cfg(test)]
 mod testing;
-mod topology;
 mod ui;
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::Duration;
 
 use axum::extract::{OriginalUri, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use diagnosis::duplicates::DuplicateScrapes;
+use node_state::NodeState;
+use node_state::blocking::run_on_data_runtime;
+use node_state::peer_query::{self, MissingNode, QueryError};
 use serde_json::{Value, json};
 
 pub use access::{AccessControl, AccessMode, AllowedHosts, sign_request};
@@ -33,22 +36,16 @@ pub use api::cardinality::Cardinality;
 pub use api::components::call_component;
 pub use api::configuration::{ConfigurationStatus, Flag, FlagSource};
 pub use api::dead_letters::DeadLetterStatus;
-pub use api::diagnosis::report as diagnosis;
-pub use api::duplicates::DuplicateScrapes;
-pub use api::flows::Flows;
 pub use api::history::History;
 pub use api::history::timeline;
 pub use api::metrics::{Metrics, encode_metrics};
 pub use api::overview::report as overview;
-pub use api::ownership::compare_zones;
-pub use api::peer_query::PEER_QUERY_TIMEOUT;
-use api::peer_query::{self, MissingNode};
 pub use api::rates::Rates;
 pub use api::records::{hand_over_records, restore_records};
 use api::support::bundle;
 use api::{
     cardinality, components, configuration, dead_letters, delivery, dropped, errors, explain, flows, graph,
-    listing, log_level, metrics, moves, nodes, playground, pprof, problems, scale, simulate, targets, watch,
+    log_level, metrics, moves, nodes, playground, pprof, problems, scale, simulate, targets, watch,
 };
 pub use dead_ends::DeadEnds;
 pub use listener::connection_limit::ConnectionLimiter;
@@ -64,52 +61,36 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn register_peer_handlers(api: &Api, cluster: &cluster::Cluster) {
     targets::register_peer_handlers(api, cluster);
     cardinality::register_peer_handlers(api, cluster);
-    api::diagnosis::register_peer_handlers(api, cluster);
+    diagnosis::register_peer_handlers(api, cluster);
+    plan::register_peer_handler(api, cluster);
+    node_state::register_peer_handlers(api, cluster);
 
     peer_query::serve(api, cluster, configuration::Configuration);
     peer_query::serve(api, cluster, configuration::Flags);
     peer_query::serve(api, cluster, dead_letters::DeadLetters);
     peer_query::serve(api, cluster, delivery::Delivery);
-    peer_query::serve(api, cluster, api::duplicates::ScrapeFingerprints);
-    peer_query::serve(api, cluster, explain::Views::new(api));
-    peer_query::serve(api, cluster, flows::NodeFlows);
     peer_query::serve(api, cluster, api::history::NodeHistory);
-    peer_query::serve(api, cluster, listing::SearchTargets);
-    peer_query::serve(api, cluster, api::log_sources::LogSources);
     peer_query::serve(api, cluster, moves::Moves::new(api));
     peer_query::serve(api, cluster, nodes::NodeFigures::new(api));
     peer_query::serve(api, cluster, api::peer_taps::PollTap::new(cluster.authenticates_peers()));
-    peer_query::serve(api, cluster, plan::pages::ListSeries);
     peer_query::serve(api, cluster, problems::Problems);
     peer_query::serve(api, cluster, api::records::AdoptRecords);
     peer_query::serve(api, cluster, scale::NodeLoad);
 }
 
-/// The state shared by the routes.
+/// The state shared by the routes. It dereferences to the state of the node.
 #[derive(Clone)]
 pub struct Api {
-    /// The components.
-    pub controller: runtime::Controller,
+    /// The components, the targets and the cluster.
+    pub state: NodeState,
     /// The available component types, for the reference pages.
     pub registrations: Arc<[&'static component::Registration]>,
-    /// This node's name.
-    pub name: Arc<str>,
     /// Triggers configuration reloads.
     pub reloader: Reloader,
     /// The program's own log.
     pub logging: self_telemetry::logging::Logging,
-    /// The cluster, if clustering is on.
-    pub cluster: Option<cluster::Cluster>,
-    /// The timeout for peer requests. UI pages use less than [`PEER_QUERY_TIMEOUT`].
-    pub peer_timeout: std::time::Duration,
-    /// Targets of all scraping components.
-    pub targets: scrape::TargetRegistry,
-    /// The state of monitors and limits.
-    pub inspection: prometheus_components::inspection::Inspection,
     /// The throughput of the components.
     pub rates: Rates,
-    /// The flow history of the last half hour.
-    pub flows: Flows,
     /// The components at which the data of a pipeline ends.
     pub dead_ends: DeadEnds,
     /// The scrapes whose series another node sends too.
@@ -130,8 +111,35 @@ pub struct Api {
     pub phase: Phase,
     /// Whether support bundles are enabled.
     pub support_bundle_enabled: bool,
-    /// The runtime for slow work.
-    pub data_runtime: tokio::runtime::Handle,
+}
+
+impl Api {
+    /// Returns a copy with another timeout for peer requests.
+    fn with_peer_timeout(&self, timeout: Duration) -> Self {
+        let mut api = self.clone();
+        api.state.peer_timeout = timeout;
+        api
+    }
+}
+
+impl Deref for Api {
+    type Target = NodeState;
+
+    fn deref(&self) -> &NodeState {
+        &self.state
+    }
+}
+
+impl AsRef<NodeState> for Api {
+    fn as_ref(&self) -> &NodeState {
+        &self.state
+    }
+}
+
+impl AsMut<NodeState> for Api {
+    fn as_mut(&mut self) -> &mut NodeState {
+        &mut self.state
+    }
 }
 
 /// A shared handle to the process's lifecycle phase.
@@ -208,8 +216,8 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/config/status", get(configuration::status))
         .route("/api/v1/explain", get(api::diagnosis::get))
         .route("/api/v1/forwarding", get(api::forwarding::list))
-        .route("/api/v1/plan/series", axum::routing::post(plan::pages::post))
-        .route("/api/v1/plan/state", get(plan::state::get))
+        .route("/api/v1/plan/series", axum::routing::post(api::plan::series))
+        .route("/api/v1/plan/state", get(api::plan::state))
         .route("/api/v1/problems", get(problems::list))
         .route("/api/v1/targets", get(targets::list))
         .route("/api/v1/dropped", get(dropped::list))
@@ -374,6 +382,15 @@ fn bad_request(error: &str) -> Response {
     error_response(StatusCode::BAD_REQUEST, "bad_data", error)
 }
 
+fn query_error(error: QueryError) -> Response {
+    match error {
+        QueryError::Invalid(error) => bad_request(&error),
+        QueryError::Unavailable(error) => {
+            error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error)
+        }
+    }
+}
+
 /// Responds with the result of `work` (see [`run_on_data_runtime`]), or with 500 if it panicked.
 async fn respond_on_data_runtime(
     data: &tokio::runtime::Handle,
@@ -383,14 +400,4 @@ async fn respond_on_data_runtime(
         Some(response) => response_memory::charge(memory::budget(), response).await,
         None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }
-}
-
-/// Runs `work` on a blocking thread of the data runtime, so that a response of 100 MB delays neither the
-/// control runtime nor scrapes. Returns `None` if it panicked.
-async fn run_on_data_runtime<T: Send + 'static>(
-    data: &tokio::runtime::Handle,
-    work: impl Future<Output = T> + Send + 'static,
-) -> Option<T> {
-    let handle = data.clone();
-    data.spawn_blocking(move || handle.block_on(work)).await.ok()
 }

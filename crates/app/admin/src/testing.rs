@@ -10,6 +10,10 @@ use axum::http::{Request, StatusCode};
 use component::{Health, MetricsReceiver, Registration, Services};
 use model::flow::Consume as _;
 use model::{Batch, LayoutBuilder};
+use node_state::NodeState;
+use node_state::flows::Flows;
+use node_state::peer_query::PEER_QUERY_TIMEOUT;
+use prometheus_components::remote_write::sent::WriterRegistry;
 use runtime::{Controller, Families, Source};
 use scrape::TargetRegistry;
 use syntax::Stability;
@@ -41,16 +45,21 @@ fn api_with(families: Families, name: &str, storage: &Path, targets: TargetRegis
 
     Api {
         registrations: families.iter().copied().flatten().collect(),
-        name: name.into(),
         reloader: Reloader::new(controller.clone(), Path::new("")),
-        controller,
         logging: self_telemetry::logging::Logging::uninstalled(),
-        cluster: None,
         node: self_telemetry::scale::Node::new(targets.clone(), true, None, None),
-        targets,
-        inspection: prometheus_components::inspection::Inspection::default(),
+        state: NodeState {
+            name: name.into(),
+            controller,
+            cluster: None,
+            peer_timeout: PEER_QUERY_TIMEOUT,
+            targets,
+            writers: WriterRegistry::default(),
+            inspection: prometheus_components::inspection::Inspection::default(),
+            flows: Flows::new(name.into()),
+            data_runtime: Handle::current(),
+        },
         rates: crate::Rates::default(),
-        flows: crate::Flows::new(name.into()),
         dead_ends: crate::DeadEnds::default(),
         duplicates: crate::DuplicateScrapes::default(),
         history: crate::History::default(),
@@ -59,9 +68,7 @@ fn api_with(families: Families, name: &str, storage: &Path, targets: TargetRegis
         cardinality: crate::Cardinality::default(),
         metrics: Arc::new(Metrics::new("", "", "").unwrap()),
         phase: crate::Phase::default(),
-        peer_timeout: crate::PEER_QUERY_TIMEOUT,
         support_bundle_enabled: true,
-        data_runtime: Handle::current(),
     }
 }
 

@@ -4,13 +4,13 @@ use std::num::NonZero;
 use std::sync::Arc;
 use std::time::Duration;
 
-use admin::plan::report::Plan;
-use admin::plan::{
-    RunningState, SeriesComparison, SeriesPage, SeriesRequest, SeriesTally, StateReader, TargetSeries,
-};
 use anyhow::{Context as _, Result, anyhow};
 use net::{BodyError, Client, ClientOptions, HttpClientConfig, stream_body};
 use parking_lot::Mutex;
+use plan::report::Plan;
+use plan::{
+    RunningState, SeriesComparison, SeriesPage, SeriesRequest, SeriesTally, StateReader, TargetSeries,
+};
 use tokio::runtime::Runtime;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;

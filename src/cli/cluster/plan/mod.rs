@@ -8,9 +8,9 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use admin::plan::report::{self, Outcome};
 use anyhow::{Result, anyhow};
 use clap::{Args, ValueEnum};
+use plan::report::{self, Outcome};
 use runtime::Source;
 use serde::Serialize;
 use syntax::Stability;
@@ -161,7 +161,7 @@ impl Plan {
         })?;
 
         let (mut plan, series) =
-            admin::plan::compare(&running, &preview.controller, &preview.overridden, self.examples);
+            plan::compare(&running, &preview.controller, &preview.overridden, self.examples);
         fetch::add_series(runtime, &client, &running.nodes, &series, deadline, &mut plan);
         Ok(plan)
     }

@@ -4,9 +4,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use admin::plan::RunningState;
 use anyhow::{Result, anyhow, bail};
 use component::{HealthState, Registration, Services};
+use plan::RunningState;
 use runtime::{Controller, Findings, LoadError, Options, Preview, Source};
 use syntax::{Stability, Value};
 use tempfile::TempDir;

@@ -1,6 +1,6 @@
 //! Formats a plan for a terminal or a log.
 
-use admin::plan::report::{
+use plan::report::{
     Action, Changes, Destination, DestinationChange, Example, JobChange, JobKind, Outcome, Plan,
     SeriesChange, Tenant,
 };

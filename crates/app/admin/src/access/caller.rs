@@ -70,19 +70,6 @@ pub(crate) struct Caller {
     pub(super) is_cross_origin: bool,
 }
 
-/// Admits a peer's request for telemetry. An authenticated peer has checked the right of its caller, but any
-/// local user could join a cluster without a key.
-pub(crate) fn require_trusted_peer(api: &crate::Api, is_authenticated: bool) -> Result<(), String> {
-    match api.controller.live_debugging() {
-        Some(false) => Err(format!("live debugging is disabled on {}", api.name)),
-        None if !is_authenticated => Err(format!(
-            "the cluster has no key; send the request to {} itself, or set --cluster.key-file",
-            api.name
-        )),
-        Some(true) | None => Ok(()),
-    }
-}
-
 impl Caller {
     /// The collector's own user on this host.
     #[cfg(test)]

@@ -20,7 +20,6 @@ use net::InternalConnections;
 use prometheus_components::expose;
 use runtime::Controller;
 
-pub(crate) use caller::require_trusted_peer;
 pub(crate) use caller::{Caller, Right};
 pub(crate) use denial::{Denial, ENABLE_SNIPPET};
 pub use host::AllowedHosts;

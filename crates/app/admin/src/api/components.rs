@@ -11,12 +11,13 @@ use axum::response::{IntoResponse, Response};
 use cluster::{LostNode, Peer};
 use component::Requester;
 use futures_util::future::BoxFuture;
+use node_state::blocking::run_on_data_runtime;
 use runtime::Controller;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use crate::access::Caller;
-use crate::{Api, error_response, respond_on_data_runtime, response_stream, run_on_data_runtime};
+use crate::{Api, error_response, respond_on_data_runtime, response_stream};
 
 /// The number of displayed digits of a configuration hash, enough to distinguish those in a cluster.
 const SHORT_HASH_LEN: usize = 8;

@@ -8,10 +8,10 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
+use node_state::peer_query::{self, MissingNode, NodeQuery};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, error_response, respond_on_data_runtime, success};
 
 /// The effective value of a command-line flag.
@@ -97,7 +97,7 @@ impl PeerCall for Configuration {
     type Response = cluster::Json<NodeConfiguration>;
 }
 
-impl NodeQuery for Configuration {
+impl NodeQuery<Api> for Configuration {
     async fn respond(&self, api: &Api, (): &()) -> Result<NodeConfiguration, String> {
         Ok(local(api))
     }
@@ -113,7 +113,7 @@ impl PeerCall for Flags {
     type Response = cluster::Json<Vec<Flag>>;
 }
 
-impl NodeQuery for Flags {
+impl NodeQuery<Api> for Flags {
     async fn respond(&self, api: &Api, (): &()) -> Result<Vec<Flag>, String> {
         Ok(api.flags.to_vec())
     }

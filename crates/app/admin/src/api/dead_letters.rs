@@ -6,11 +6,11 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
 use delivery::{DeadLetterRegistry, DeadLetterSummary, EndpointId, ReplayReport};
+use node_state::peer_query::{self, MissingNode, NodeQuery};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::access::{Caller, Right};
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, bad_request, respond_on_data_runtime, success};
 
 /// The dead-letter queue of an endpoint on one node, in the format of the API and of the peer response.
@@ -83,7 +83,7 @@ impl PeerCall for DeadLetters {
     type Response = cluster::Json<Vec<DeadLetterStatus>>;
 }
 
-impl NodeQuery for DeadLetters {
+impl NodeQuery<Api> for DeadLetters {
     async fn respond(&self, api: &Api, request: &DeadLetterRequest) -> Result<Vec<DeadLetterStatus>, String> {
         Ok(request.execute(&api.dead_letters, &api.name))
     }

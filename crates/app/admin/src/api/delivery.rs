@@ -5,11 +5,11 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
 use component::{EndpointReport, HealthCause, HealthState};
+use node_state::flows::Flows;
+use node_state::peer_query::{self, NodeQuery};
 use runtime::Controller;
 use serde_json::{Value, json};
 
-use crate::api::flows::Flows;
-use crate::api::peer_query::{self, NodeQuery};
 use crate::{Api, respond_on_data_runtime, success};
 
 /// An endpoint of one of this node's writers.
@@ -68,7 +68,7 @@ impl PeerCall for Delivery {
     type Response = cluster::Json<Vec<Value>>;
 }
 
-impl NodeQuery for Delivery {
+impl NodeQuery<Api> for Delivery {
     async fn respond(&self, api: &Api, (): &()) -> Result<Vec<Value>, String> {
         Ok(local_endpoints(&api.controller, &api.flows).iter().map(EndpointStatus::to_json).collect())
     }

@@ -6,19 +6,19 @@ use axum::Json;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use component::RuleBlock;
+use diagnosis::Name;
 use discovery_components::relabel::Arguments as Relabel;
 use model::labels::hash_pairs;
 use model::relabel::Rules;
 use model::{Labels, LabelsBuilder, LabelsList, LazyLabels};
+use node_state::listing::contains_all_words;
+use node_state::origin;
 use parking_lot::Mutex;
 use prometheus_components::scrape::Arguments as Scrape;
 use runtime::Controller;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::diagnosis::query::Name;
-use crate::api::listing::contains_all_words;
-use crate::api::origin;
 use crate::{Api, respond_on_data_runtime, response_memory, success};
 
 const ADDRESS: &str = "__address__";

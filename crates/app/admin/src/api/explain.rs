@@ -7,19 +7,19 @@ use axum::Json;
 use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use cluster::ownership::{CandidateInfo, Owner};
-use cluster::{Cluster, PeerCall, StatusReader};
+use cluster::Cluster;
+use cluster::ownership::CandidateInfo;
+use diagnosis::Name;
 use model::LazyLabels;
-use scrape::{ClaimKey, Target, TargetRegistry};
+use node_state::origin::{self, Hop};
+use node_state::ownership::{self, Candidate, View};
+use node_state::views::{ViewRequest, query_views};
+use node_state::{listing, target_json};
+use scrape::{ClaimKey, Target};
 use serde_json::{Value, json};
 
-use crate::api::diagnosis::query::Name;
-use crate::api::dropped::DroppedTarget;
-use crate::api::origin::{self, Hop};
-use crate::api::ownership::{Candidate, View};
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
+use crate::api::dropped::{self, DroppedTarget};
 use crate::api::target_fields::{ScrapeStatus, TargetIdentity};
-use crate::api::{dropped, ownership, targets};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, success};
 
 /// The maximum number of explained targets. Further matches are only counted.
@@ -70,56 +70,6 @@ pub(crate) struct Placement {
     pub candidates: Vec<Candidate>,
 }
 
-/// The body of the peer request: pairs of claim domain and key.
-type ViewRequest = Vec<(String, u64)>;
-
-/// Returns a node's view of each key.
-#[derive(Clone)]
-pub(crate) struct Views {
-    /// `None` without a cluster.
-    status: Option<StatusReader>,
-}
-
-impl PeerCall for Views {
-    const KIND: &str = "views";
-    type Request = cluster::Json<ViewRequest>;
-    type Response = cluster::Json<Vec<Option<View>>>;
-}
-
-impl NodeQuery for Views {
-    async fn respond(&self, api: &Api, keys: &ViewRequest) -> Result<Vec<Option<View>>, String> {
-        match &self.status {
-            Some(status) => Ok(views(status, &api.targets, &api.name, keys).await),
-            None => Ok(Vec::new()),
-        }
-    }
-}
-
-impl Views {
-    pub fn new(api: &Api) -> Self {
-        Self { status: api.cluster.as_ref().map(Cluster::status) }
-    }
-}
-
-/// Returns this node's view of each key, or `null` if it is unknown. Owned keys include their targets'
-/// status.
-async fn views(
-    status: &StatusReader,
-    target_registry: &TargetRegistry,
-    node_name: &str,
-    keys: &ViewRequest,
-) -> Vec<Option<View>> {
-    let owners = status.owners_of(keys.clone()).await;
-    let view = |(key, owner): (&(String, u64), Option<Owner>)| {
-        let mut view = ownership::view(node_name, &owner?);
-        if view.is_held() {
-            view.targets = Some(targets::scraped(target_registry, &key.0, key.1));
-        }
-        Some(view)
-    };
-    keys.iter().zip(owners).map(view).collect()
-}
-
 /// Handles `/api/v1/cluster/explain`.
 pub(crate) async fn explain(State(api): State<Api>, Query(query): Query<ExplainQuery>) -> Response {
     let data = api.data_runtime.clone();
@@ -150,7 +100,7 @@ async fn build_response(api: &Api, search: &str) -> Response {
     }
     let keys: ViewRequest = matches
         .iter()
-        .map(|found| (targets::claim_domain(&found.pool, &found.target), found.target.key))
+        .map(|found| (ownership::claim_domain(&found.pool, &found.target), found.target.key))
         .collect();
     let (views, warnings) = query_views(api, &keys).await;
     let mut explained = Vec::with_capacity(matches.len());
@@ -166,10 +116,10 @@ async fn build_response(api: &Api, search: &str) -> Response {
 pub(crate) async fn by_key(api: &Api, pool: &str, key: u64, id: &str) -> Option<Explanation> {
     let pools = api.targets.pools();
     let stubs = pools.iter().find(|candidate| candidate.pool == pool)?.known.of_key(ClaimKey(key));
-    let stub = stubs.iter().find(|stub| super::listing::target_id(&stub.target()) == id).or(stubs.first())?;
+    let stub = stubs.iter().find(|stub| listing::target_id(&stub.target()) == id).or(stubs.first())?;
     let target = stub.target();
 
-    let (views, _) = query_views(api, &vec![(targets::claim_domain(pool, &target), key)]).await;
+    let (views, _) = query_views(api, &vec![(ownership::claim_domain(pool, &target), key)]).await;
     let views = views.into_iter().flatten().flatten().collect();
     Some(
         explain_target(
@@ -237,13 +187,6 @@ fn find(api: &Api, search: &str) -> (usize, Vec<Match>) {
     by_kind.into_values().next().unwrap_or_default()
 }
 
-/// How all nodes, this node included, see the keys.
-pub(crate) async fn query_views(api: &Api, keys: &ViewRequest) -> (Vec<Vec<Option<View>>>, Vec<MissingNode>) {
-    let (responses, warnings) =
-        peer_query::ask_all(api, &Views::new(api), keys, "its view of the target").await;
-    (responses.into_iter().map(|(_, views)| views).collect(), warnings)
-}
-
 async fn explain_target(api: &Api, target_match: &Match, views: Vec<View>) -> Explanation {
     let Match { pool, target, source } = target_match;
     let path = origin::trace_path(&api.controller, cluster::domain_without_rank(pool), source);
@@ -263,14 +206,14 @@ async fn placement(cluster: &Cluster, Match { pool, target, .. }: &Match, views:
     let owner_peer = peers.iter().find(|peer| owner == Some(&*peer.name));
     let owner_zone = owner_peer.map(|peer| peer.zone.clone()).filter(|zone| !zone.is_empty());
 
-    let candidates = cluster.candidates(&targets::claim_domain(pool, target), target.key).await;
+    let candidates = cluster.candidates(&ownership::claim_domain(pool, target), target.key).await;
     Placement { owner_zone, candidates: candidates.iter().map(|info| candidate(info, views)).collect() }
 }
 
 impl Explanation {
     /// Formats the target for the API, with the explanation in additional fields.
     fn to_json(&self) -> Value {
-        let mut explained = targets::local_target_json(&self.pool, &self.target);
+        let mut explained = target_json::local_target_json(&self.pool, &self.target);
 
         let owners: Vec<&View> = self.views.iter().filter(|view| view.is_held()).collect();
         explained["owner"] = owners.first().map(|view| view.node.as_str()).into();

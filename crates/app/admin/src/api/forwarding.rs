@@ -4,10 +4,10 @@ use std::collections::{BTreeSet, HashMap};
 
 use axum::Json;
 use axum::extract::State;
+use node_state::topology::Topology;
 use runtime::ComponentInfo;
 use serde_json::{Value, json};
 
-use crate::topology::Topology;
 use crate::{Api, success};
 
 /// Lists the components that receive or forward data, and those whose exports no component uses.

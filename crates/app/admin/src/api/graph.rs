@@ -7,11 +7,12 @@ use std::time::Duration;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
+use node_state::live_debugging::VIEWERS;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use crate::api::watch::{ALLOY_ITEM_TERMINATOR, SHUTDOWN_POLL_INTERVAL, VIEWERS, streaming_response};
+use crate::api::watch::{ALLOY_ITEM_TERMINATOR, SHUTDOWN_POLL_INTERVAL, streaming_response};
 use crate::{Api, bad_request};
 
 /// The default of `window`, the seconds between two updates.

@@ -1,10 +1,9 @@
 //! Counts the items that pass through a component while a live debugging stream shows a sample of them.
 
 use component::{Tap, TapEvent};
+use node_state::numbers::number;
+use node_state::topology::{ItemKind, Topology};
 use runtime::Controller;
-
-use crate::topology::{ItemKind, Topology};
-use crate::ui::number;
 
 /// The numbers of items since a stream started.
 #[derive(Clone, Copy, Debug, Default, serde::Deserialize, PartialEq, Eq, serde::Serialize)]

@@ -6,11 +6,12 @@ use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
+use node_state::blocking::run_on_data_runtime;
 use prometheus::proto::MetricFamily;
 use prometheus::{Encoder as _, GaugeVec, Opts, PullingGauge, Registry, TextEncoder};
 
+use crate::Api;
 use crate::api::process_limits::ProcessLimits;
-use crate::{Api, run_on_data_runtime};
 
 /// The metrics that do not depend on the configuration.
 pub struct Metrics {

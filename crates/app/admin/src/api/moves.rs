@@ -6,10 +6,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use cluster::{Cluster, MoveEntry, MoveLog, MovedWay, PeerCall};
+use node_state::peer_query::{self, MissingNode, NodeQuery};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, respond_on_data_runtime, success};
 
 /// The maximum number of moves in a response.
@@ -66,7 +66,7 @@ impl PeerCall for Moves {
     type Response = cluster::Json<Vec<TargetMove>>;
 }
 
-impl NodeQuery for Moves {
+impl NodeQuery<Api> for Moves {
     async fn respond(&self, api: &Api, (): &()) -> Result<Vec<TargetMove>, String> {
         let entries = self.log.iter().flat_map(MoveLog::list);
         Ok(entries.filter_map(|entry| TargetMove::from_log_entry(entry, &api.name)).collect())

@@ -6,12 +6,12 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
+use node_state::peer_query::{self, MissingNode, NodeQuery};
 use scrape::Health;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::api::delivery;
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, respond_on_data_runtime, success};
 
 /// The number of target loads that a node reports. More targets than this do not dominate its share.
@@ -57,7 +57,7 @@ impl PeerCall for NodeFigures {
     type Response = cluster::Json<NodeStats>;
 }
 
-impl NodeQuery for NodeFigures {
+impl NodeQuery<Api> for NodeFigures {
     async fn respond(&self, api: &Api, (): &()) -> Result<NodeStats, String> {
         Ok(local_stats(api, &self.zone))
     }

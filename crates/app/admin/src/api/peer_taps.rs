@@ -9,15 +9,15 @@ use std::time::Duration;
 use cluster::PeerCall;
 use component::TapEvent;
 use model::{Item, LabelsBuilder};
+use node_state::live_debugging::require_trusted_peer;
+use node_state::peer_query::{self, NodeQuery};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::Api;
-use crate::access::require_trusted_peer;
 use crate::api::item_counts::ItemCounts;
-use crate::api::peer_query::{self, NodeQuery};
 use crate::api::watch::{self, DebugQuery, Subscription};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -105,7 +105,7 @@ impl PeerCall for PollTap {
     type Response = cluster::Json<PollResponse>;
 }
 
-impl NodeQuery for PollTap {
+impl NodeQuery<Api> for PollTap {
     async fn respond(&self, api: &Api, request: &PollRequest) -> Result<PollResponse, String> {
         require_trusted_peer(api, self.trusts_sender)?;
 

@@ -5,13 +5,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use cluster::PeerCall;
+use node_state::flows::FlowRecords;
+use node_state::peer_query::NodeQuery;
 use platform::atomic_file::{self, Durability};
 use serde::{Deserialize, Serialize};
 
 use crate::Api;
-use crate::api::flows::FlowRecords;
 use crate::api::history::{Excerpt, History};
-use crate::api::peer_query::NodeQuery;
 
 /// The name of the file in the storage directory.
 const FILE: &str = "records.json";
@@ -43,7 +43,7 @@ impl PeerCall for AdoptRecords {
     type Response = ();
 }
 
-impl NodeQuery for AdoptRecords {
+impl NodeQuery<Api> for AdoptRecords {
     async fn respond(&self, api: &Api, records: &Records) -> Result<(), String> {
         if api.phase.is_leaving() {
             return Err("the node is leaving".to_owned());

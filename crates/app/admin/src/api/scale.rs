@@ -7,13 +7,13 @@ use axum::Json;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
+use node_state::peer_query::{self, NodeQuery};
+use self_telemetry::scale::{Load, Recommendation, TargetUtilization, counts_each_target_once};
 use serde::Deserialize;
 use serde_json::json;
 
 use crate::api::delivery::{self, EndpointStatus};
-use crate::api::peer_query::{self, NodeQuery};
 use crate::{Api, bad_request, respond_on_data_runtime};
-use self_telemetry::scale::{Load, Recommendation, TargetUtilization, counts_each_target_once};
 
 /// The delay before the nodes are queried again because targets were moving.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -30,7 +30,7 @@ impl PeerCall for NodeLoad {
     type Response = cluster::Json<Load>;
 }
 
-impl NodeQuery for NodeLoad {
+impl NodeQuery<Api> for NodeLoad {
     async fn respond(&self, api: &Api, (): &()) -> Result<Load, String> {
         let endpoints = delivery::local_endpoints(&api.controller, &api.flows);
         Ok(api.node.load(endpoints.iter().map(assumed_lag_seconds).max().unwrap_or(0)))

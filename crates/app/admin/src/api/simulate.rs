@@ -8,10 +8,10 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
 use cluster::{Forecast, ForecastError};
+use node_state::ownership::claim_domain;
 use scrape::{ClaimKey, PoolTargets, Target};
 use serde_json::{Value, json};
 
-use crate::api::targets::claim_domain;
 use crate::{Api, bad_request, error_response, respond_on_data_runtime, response_stream};
 
 /// The maximum number of added nodes.

@@ -9,29 +9,26 @@ use axum::http::StatusCode;
 use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodRouter, get};
-use component::Tap;
-use component::{OutcomeFilter, RelabelRules, TapEvent, TapFilter};
-use futures_util::FutureExt;
-use futures_util::{Stream, StreamExt as _};
+use component::{OutcomeFilter, RelabelRules, Tap, TapEvent, TapFilter};
+use futures_util::{FutureExt, Stream, StreamExt as _};
 use model::Item;
 use model::labels::METRIC_NAME;
 use model::relabel::Rules;
+use node_state::live_debugging::VIEWERS;
+use node_state::origin;
 use scrape::{redact_label, redact_labels};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
+use tokio::sync::{SemaphorePermit, mpsc};
 use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::Api;
 use crate::access::{Caller, Denial, Right};
 use crate::api::item_counts::{ItemCounter, ItemCounts};
-use crate::api::origin;
 use crate::api::peer_taps::{self, PeerUpdate};
 
 /// The terminator of each item in Alloy's stream (`internal/web/api/api.go`, `liveDebugging`).
 pub(crate) const ALLOY_ITEM_TERMINATOR: &str = "|;|";
-/// Limits the number of concurrent viewers.
-pub(crate) static VIEWERS: Semaphore = Semaphore::const_new(20);
 /// How often a stream checks for shutdown.
 pub(crate) const SHUTDOWN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 

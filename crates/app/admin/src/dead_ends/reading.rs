@@ -5,11 +5,10 @@ use std::time::{Duration, Instant};
 
 use cluster::domain_without_rank;
 use component::is_same_or_subcomponent;
+use node_state::topology::{self, ItemKind, Topology};
 use runtime::{ComponentInfo, Controller};
 use scrape::TargetRegistry;
 use syntax::{FromValue as _, Statement};
-
-use crate::topology::{self, ItemKind, Topology};
 
 /// The text of the comment with which a user declares that a component may send nothing. An argument would
 /// make the configuration invalid for Alloy.

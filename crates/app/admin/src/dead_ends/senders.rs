@@ -7,10 +7,10 @@ use std::time::Instant;
 
 use component::ErasedArguments;
 use component::drop_trace::{DropSite, OutputReport};
+use node_state::numbers::number;
 
 use super::reading::{Reading, Stream};
 use super::silence::{Evidence, Progress};
-use crate::ui::number;
 
 /// Follows the outcomes of the output of all components.
 #[derive(Default)]

@@ -8,11 +8,11 @@ use component::{ErasedArguments, RelabelRules};
 use drop_report::RuleFinder;
 use model::Labels;
 use model::relabel::NameScheme;
+use node_state::topology;
 
 use super::reading::Reading;
 use super::silence::{Evidence, Progress};
 use super::{Reasons, add_reason};
-use crate::topology;
 
 const ARGUMENT: &str = "relabel_rules";
 

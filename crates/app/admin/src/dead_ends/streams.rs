@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use component::ErasedArguments;
+use node_state::numbers::number;
 
 use super::graph::FlowGraph;
 use super::reading::{Reading, Stream};
@@ -13,7 +14,6 @@ use super::senders::SenderMonitor;
 use super::silence::{Evidence, IDLE_AFTER, Progress};
 use super::writers::{FilteringWriter, FilteringWriters};
 use super::{Reasons, add_reason};
-use crate::ui::number;
 
 /// In a cluster, other nodes may emit this component's results. It reports its idle rules itself.
 const AGGREGATE: &str = "prometheus.aggregate";

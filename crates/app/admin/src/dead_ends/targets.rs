@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use component::Targets;
 use discovery_components::relabel::Arguments as Relabel;
 use model::{Labels, LabelsList, LazyLabels};
+use node_state::topology;
 use runtime::{ComponentInfo, Controller};
 use syntax::FromValue as _;
 
 use super::graph::FlowGraph;
 use super::opt_in::awaits_opt_in;
 use super::{MIN_SILENCE, Reasons};
-use crate::topology;
 
 const RELABEL: &str = "discovery.relabel";
 /// The names under which components export targets.

@@ -6,10 +6,9 @@ use std::time::Duration;
 
 use component::RuleBlock;
 use model::relabel::Action;
+use node_state::topology::{attribute, blocks};
 use runtime::{ComponentInfo, Controller};
 use syntax::{FromValue as _, Scope, Statement};
-
-use crate::topology::{attribute, blocks};
 
 const REMOTE_WRITE: &str = "prometheus.remote_write";
 /// The number of rules that a description lists.

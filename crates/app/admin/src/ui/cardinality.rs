@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use model::MatchOperator;
+use node_state::numbers::{count, number};
+use node_state::peer_query::{MissingNode, QueryError};
+use node_state::selector;
 
-use super::page::{
-    Column, Control, Field, Form, Inline, Line, Page, Part, Snippet, Table, count, link, number, text,
-};
+use super::page::{Column, Control, Field, Form, Inline, Line, Page, Part, Snippet, Table, link, text};
 use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
-use crate::api::cardinality::{self, DEFAULT_LIMIT, Error, LabelRow, Report, Row, Saving, Selection};
-use crate::api::peer_query::MissingNode;
-use crate::api::selector;
+use crate::api::cardinality::{self, DEFAULT_LIMIT, LabelRow, Report, Row, Saving, Selection};
 
 /// The minimum timeout for peer requests. A large node needs more time than for other pages.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -33,10 +32,10 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
         stage: parameter("stage"),
     };
     let limit = request.get("limit").parse().unwrap_or(DEFAULT_LIMIT);
-    let api = &Api { peer_timeout: api.peer_timeout.max(PEER_TIMEOUT), ..api.clone() };
+    let api = &api.with_peer_timeout(api.peer_timeout.max(PEER_TIMEOUT));
     let parts = match cardinality::cluster_wide(api, &selection, limit).await {
         Ok((report, warnings)) => parts(&report, warnings, request),
-        Err(Error::Invalid(error) | Error::Unavailable(error)) => vec![
+        Err(QueryError::Invalid(error) | QueryError::Unavailable(error)) => vec![
             Part::Summary { title: "Cannot count series".to_owned(), details: vec![text(error)] },
             Part::Form(form(request)),
         ],

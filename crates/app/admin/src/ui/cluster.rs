@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use cluster::ownership::Name;
 use cluster::{Cluster, Peer};
+use node_state::numbers::{count, number};
 
 use super::page::{
-    Column, Control, Field, Form, Inline, Line, OVERLOAD_RATIO, Page, Part, State, Table, component, count,
-    format_duration, link, number, since, text, time_from_millis,
+    Column, Control, Field, Form, Inline, Line, OVERLOAD_RATIO, Page, Part, State, Table, component,
+    format_duration, link, since, text, time_from_millis,
 };
-use super::query;
-use super::{PageRequest, partial_data_notes};
+use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
 use crate::api::moves::{self, TargetMove};
 use crate::api::nodes::{self as figures, NodeStats};

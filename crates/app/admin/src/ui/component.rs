@@ -4,7 +4,10 @@ use std::collections::HashSet;
 
 use ::cluster::domain_without_rank;
 use ::component::is_same_or_subcomponent;
+use node_state::listing::{self, TargetFilter};
+use node_state::numbers::count;
 use runtime::{ComponentDetail, ComponentInfo};
+use self_telemetry::logging::LogEntry;
 use syntax::Statement;
 
 use super::page::{self, Column, Inline, Line, Page, Part, State, Table, link};
@@ -12,11 +15,9 @@ use super::{
     PageRequest, graph, notices, overview, partial_data_notes, playground, query, source, targets, value,
 };
 use crate::Api;
-use crate::api::listing::{self, TargetFilter};
 use crate::api::overview::findings::by_cause;
 use crate::api::playground::InputKind;
 use crate::api::problems;
-use self_telemetry::logging::LogEntry;
 
 /// The maximum number of displayed lines, since a component may have ten thousand targets. The JSON API has
 /// all of them.
@@ -125,9 +126,9 @@ async fn targets_section(api: &Api, id: &str) -> Option<Part> {
     api.targets.pools().iter().find(|pool| is_same_or_subcomponent(domain_without_rank(&pool.pool), id))?;
     let (listing, _) =
         listing::cluster_wide(api, &TargetFilter { pool: id.to_owned(), ..TargetFilter::default() }).await;
-    let count_link = |name: &str, count: usize, health| {
+    let count_link = |name: &str, targets: usize, health| {
         let to = query("/targets", [("pool", id), ("health", health)]);
-        (name.to_owned(), vec![link(to, page::count(count, "target"))])
+        (name.to_owned(), vec![link(to, count(targets, "target"))])
     };
     let counts = vec![count_link("Scraped", listing.found, ""), count_link("Down", listing.down, "down")];
     Some(Part::Section(
@@ -254,7 +255,7 @@ fn render_body(id: &str, location: &'static str, body: &[Statement]) -> Vec<Part
         parts.push(Part::Code(location, lines(&inline_statements).into_iter().map(page::text).collect()));
     }
     for (name, elements) in body.iter().filter(|_| has_pages).filter_map(value::long_list) {
-        let text = format!("{name}: {}", page::count(elements.len(), "element"));
+        let text = format!("{name}: {}", count(elements.len(), "element"));
         parts.push(Part::Text(vec![link(format!("/component/{id}/{location}/{name}"), text)]));
     }
     parts

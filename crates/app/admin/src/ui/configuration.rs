@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use super::page::{self, Column, Inline, Line, Page, Part, Table, count, link, text};
+use node_state::numbers::count;
+
+use super::page::{self, Column, Inline, Line, Page, Part, Table, link, text};
 use super::targets::pages;
 use super::{PageRequest, partial_data_notes, query};
 use crate::api::configuration::{self, Flag, FlagSource, NodeConfiguration, SourceFile, Unavailable};

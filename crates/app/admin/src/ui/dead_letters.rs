@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use component::is_same_or_subcomponent;
 use delivery::{DeadLetterGroup, DeadLetterSummary, EndpointId};
+use node_state::numbers::{count, number};
 
 use super::PageRequest;
 use super::page::{self, Column, Inline, Line, Part, Table, link, text};
@@ -65,11 +66,11 @@ fn advice(items: u64, in_retry: u64, server: &str) -> Line {
     let mut advice = Line::new();
 
     if in_retry > 0 {
-        let items = page::count(in_retry as usize, "item");
+        let items = count(in_retry as usize, "item");
         advice.push(Inline::Text(format!("{items} will be retried automatically for up to an hour. ")));
     }
     if items > in_retry {
-        let items = page::count((items - in_retry) as usize, "rejected item");
+        let items = count((items - in_retry) as usize, "rejected item");
         advice.extend([
             Inline::Text(format!("{items} can be sent again. Correct the receiver, then run ")),
             Inline::Code(format!("collector queue replay --server '{server}'")),
@@ -89,7 +90,7 @@ fn row(url: String, component: &str, group: &DeadLetterGroup) -> Vec<Line> {
         vec![Inline::Code(url)],
         vec![page::component(component)],
         source,
-        text(page::number(group.items)),
+        text(number(group.items)),
         Vec::from_iter(page::time_from_millis(group.last_rejected_ms).map(Inline::Time)),
         text(&group.reason),
     ]

@@ -1,18 +1,18 @@
 //! Live debugging pages: `/debug` lists the components, and `/debug/{id}` streams the data of one.
 
+use std::convert::Infallible;
 use std::fmt::Write as _;
 
 use axum::response::sse::{Event, Sse};
 use axum::response::{IntoResponse, Response};
 use futures_util::StreamExt as _;
-use std::convert::Infallible;
+use node_state::origin;
 
 use super::html::{Escaped, timestamp};
 use super::page::{self, Column, Control, Field, Form, Inline, Page, Part, Table, link, text};
 use super::{PageRequest, live, truncation};
 use crate::Api;
 use crate::access::{ENABLE_SNIPPET, Right};
-use crate::api::origin;
 use crate::api::playground::{InputKind, format_labels};
 use crate::api::watch::{self, DebugEvent, DebugMessage, DebugQuery};
 

@@ -1,14 +1,15 @@
 //! `/explain`: whether metrics, logs or spans are sent, or where they end.
 
+use diagnosis::diagnose;
+use diagnosis::report::{Diagnosis, MetricFate, Outcome, Stage, Step};
+use node_state::numbers::number;
+use node_state::peer_query::{MissingNode, QueryError};
+
 use super::page::{
-    Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, join_inlines, link, number, text,
+    Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, join_inlines, link, text,
 };
 use super::{PageRequest, partial_data_notes, query};
 use crate::Api;
-use crate::api::cardinality::Error;
-use crate::api::diagnosis::diagnose;
-use crate::api::peer_query::MissingNode;
-use crate::diagnosis::{Diagnosis, MetricFate, Outcome, Stage, Step};
 
 pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     let target = request.get("target").trim();
@@ -21,7 +22,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     } else {
         match diagnose(api, target, metric, request.get("signal")).await {
             Ok((diagnosis, warnings)) => parts(&diagnosis, warnings, request),
-            Err(Error::Invalid(error) | Error::Unavailable(error)) => {
+            Err(QueryError::Invalid(error) | QueryError::Unavailable(error)) => {
                 vec![summary("Cannot explain this", &error)]
             }
         }

@@ -2,8 +2,10 @@
 
 use std::fmt::Write as _;
 
+use node_state::numbers::count;
+
 use super::html::{self, Escaped, state_icon};
-use super::page::{Page, State, count};
+use super::page::{Page, State};
 use super::{ASSETS, PageRequest, findings};
 use crate::{Api, VERSION};
 

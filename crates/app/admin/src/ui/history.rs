@@ -2,7 +2,9 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::page::{Column, Inline, Line, Page, Part, Table, count, link, text};
+use node_state::numbers::count;
+
+use super::page::{Column, Inline, Line, Page, Part, Table, link, text};
 use super::partial_data_notes;
 use crate::Api;
 use crate::api::history;

@@ -4,11 +4,12 @@ use std::collections::HashSet;
 use std::fmt::{Display, Write as _};
 use std::time::{Duration, SystemTime};
 
+use node_state::numbers::count;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::charts::{bar, load_bars, sparkline};
 use super::page::{
-    ALL_PROBLEMS, Column, Control, Field, Form, Inline, Part, ProblemView, Snippet, State, Table, count,
+    ALL_PROBLEMS, Column, Control, Field, Form, Inline, Part, ProblemView, Snippet, State, Table,
 };
 
 /// The maximum length of a cell that is not wrapped.

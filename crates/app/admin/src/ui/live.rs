@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 use axum::http::StatusCode;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
+use node_state::blocking::run_on_data_runtime;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{PageRequest, findings, frame, page};
-use crate::{Api, run_on_data_runtime};
+use crate::Api;
 
 /// The maximum number of open streams. Browsers retry automatically.
 const MAX_VIEWERS: usize = 50;

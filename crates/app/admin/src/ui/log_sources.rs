@@ -1,15 +1,16 @@
 //! `/logs`: the files, containers and other logs that the nodes read, with failing ones first.
 
+use node_state::log_sources::{
+    self, LogSource, LogSourceFilter, LogSourceListing, LogSourceState, MAX_LISTED,
+};
+use node_state::numbers::{count, number};
+use node_state::peer_query::MissingNode;
+
 use super::page::{
-    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, format_duration, link,
-    number, text,
+    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, format_duration, link, text,
 };
 use super::{PageRequest, targets};
 use crate::Api;
-use crate::api::log_sources::{
-    self, LogSource, LogSourceFilter, LogSourceListing, LogSourceState, MAX_LISTED,
-};
-use crate::api::peer_query::MissingNode;
 
 /// Rows of a page.
 const PAGE_SIZE: usize = 100;

@@ -53,8 +53,8 @@ use axum::routing::{MethodRouter, get, post};
 use crate::access::{Caller, request_host};
 use crate::{Api, respond_on_data_runtime};
 pub(super) use overview::capitalize;
+pub(super) use page::format_duration;
 use page::{Inline, Page, Part, link};
-pub(super) use page::{count, format_duration, number};
 pub(super) use value::as_json as value_as_json;
 
 /// The content security policy: no external resources and no inline scripts.
@@ -293,7 +293,7 @@ fn respond(status: StatusCode, kind: &'static str, body: String, request_headers
 /// `peer_timeout` is the timeout for peer requests, unless those of the page are slow.
 async fn page(api: &Api, request: &PageRequest, peer_timeout: Duration) -> (StatusCode, Page) {
     let peer_timeout = if request.has_slow_peer_requests() { api.peer_timeout } else { peer_timeout };
-    let api = &Api { peer_timeout, ..api.clone() };
+    let api = &api.with_peer_timeout(peer_timeout);
     let (first, rest) = request.path[1..].split_once('/').unwrap_or((&request.path[1..], ""));
     let page = match (first, rest) {
         ("", _) => Some(overview::page(api, request).await),
@@ -387,7 +387,8 @@ mod tests {
         };
         let response = Part::Summary { title: untrusted.to_owned(), details: Vec::new() };
         let page = Page { title: untrusted.to_owned(), parts: vec![response, Part::Table(table)] };
-        let api = Api { name: untrusted.into(), ..crate::testing::TestNode::start("").await.api };
+        let mut api = crate::testing::TestNode::start("").await.api;
+        api.state.name = untrusted.into();
         let request = PageRequest::new(&"/x".parse().unwrap(), "/x");
         let html = frame::render(&api, &PageRequest { curl_command: untrusted.to_owned(), ..request }, &page);
         assert!(!html.contains("<script>") && html.contains("&lt;script&gt;alert(&#x27;x&#x27;)"), "{html}");

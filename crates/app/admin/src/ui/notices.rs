@@ -1,5 +1,6 @@
 //! Lists the settings that have no effect, on the overview and on component pages.
 
+use node_state::numbers::count;
 use runtime::Notice;
 use syntax::{Diagnostic, Diagnostics, Severity};
 
@@ -24,7 +25,7 @@ pub(super) fn overview_section(notices: &[Notice]) -> Option<Part> {
 /// Returns the overview's headline hint, or `None` if there are only notes, which need no action.
 pub(super) fn hint(notices: &[Notice]) -> Option<Line> {
     let warnings = notices.iter().filter(|notice| notice.diagnostic.severity == Severity::Warning).count();
-    let settings = page::count(warnings, "setting");
+    let settings = count(warnings, "setting");
     (warnings > 0)
         .then(|| page::text(format!("The configuration has {settings} without the intended effect.")))
 }

@@ -3,18 +3,18 @@
 use std::collections::HashSet;
 use std::time::SystemTime;
 
+use node_state::flows;
+use node_state::numbers::{count, number};
 use runtime::ComponentInfo;
 
-use super::page::{
-    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text,
-};
+use super::page::{self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, link, text};
 use super::signals::{self, lost_cell};
 use super::targets::pages;
 use super::{PageRequest, findings, notices, partial_data_notes};
 use crate::Api;
 use crate::api::delivery::{self, EndpointStatus};
+use crate::api::overview;
 use crate::api::overview::report::Overview;
-use crate::api::{flows, overview};
 
 /// Components on a page.
 const PAGE_SIZE: usize = 100;
@@ -104,8 +104,8 @@ fn describe_workload(api: &Api) -> String {
 
 fn format_size(bytes: u64) -> String {
     match bytes >> 20 {
-        0..10 => format!("{} KiB", page::number(bytes.div_ceil(1 << 10))),
-        mebibytes => format!("{} MiB", page::number(mebibytes)),
+        0..10 => format!("{} KiB", number(bytes.div_ceil(1 << 10))),
+        mebibytes => format!("{} MiB", number(mebibytes)),
     }
 }
 
@@ -130,7 +130,7 @@ fn endpoint_row(endpoint: &EndpointStatus) -> Vec<Line> {
     vec![
         endpoint_cell(&endpoint.report.url, endpoint.report.items),
         vec![page::component(&endpoint.component)],
-        text(page::number(endpoint.report.pending)),
+        text(number(endpoint.report.pending)),
         on_disk,
         text(lag),
         lost_cell(endpoint.report.lost, endpoint.report.unconfirmed),

@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use component::{Health, HealthState};
+use node_state::numbers::number;
 
 use crate::api::rates::Rate;
 
@@ -306,24 +307,6 @@ pub fn time_from_millis(ms: i64) -> Option<SystemTime> {
     Some(SystemTime::UNIX_EPOCH + Duration::from_millis(ms))
 }
 
-/// `10,000`
-pub fn number(number: u64) -> String {
-    let digits = number.to_string();
-    let mut grouped = String::with_capacity(digits.len() + digits.len() / 3);
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
-}
-
-/// `1 target`, `2 targets`
-pub fn count(count: usize, noun: &str) -> String {
-    format!("{} {noun}{}", number(count as u64), if count == 1 { "" } else { "s" })
-}
-
 /// Formats a component's throughput, such as `1,200 samples/s`. Empty if it has none.
 pub fn rate(rates: Option<&Vec<Rate>>) -> String {
     let format_rate = |rate: &Rate| match rate.per_second {
@@ -351,9 +334,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn numbers_and_durations_are_human_readable() {
-        assert_eq!([0, 999, 1000, 1_234_567].map(number), ["0", "999", "1,000", "1,234,567"]);
-        assert_eq!((count(1, "target"), count(0, "target")), ("1 target".to_owned(), "0 targets".to_owned()));
+    fn durations_are_human_readable() {
         let spans =
             [7, 119_000, 120_000, 7_200_000, 200_000_000].map(Duration::from_millis).map(format_duration);
         assert_eq!(spans, ["7 ms", "119 s", "2 min", "2 h", "2 d"]);

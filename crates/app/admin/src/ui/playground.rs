@@ -1,13 +1,12 @@
 //! `/relabel`: the relabeling playground, which shows the effect of edited rules on a component's input.
 
 use model::Labels;
+use node_state::numbers::number;
+use node_state::origin::{self, LabelChange};
 
-use super::page::{
-    self, Column, Control, Field, Form, Inline, Line, Page, Part, Snippet, Table, link, number, text,
-};
+use super::page::{self, Column, Control, Field, Form, Inline, Line, Page, Part, Snippet, Table, link, text};
 use super::{PageRequest, query};
 use crate::Api;
-use crate::api::origin::{self, LabelChange};
 use crate::api::playground::{
     self, Comparison, Difference, Experiment, Finding, InputKind, Outcome, Rejection, Report, Trace,
 };

@@ -2,12 +2,13 @@
 
 use std::collections::{HashSet, VecDeque};
 
+use node_state::listing::contains_all_words;
+use node_state::numbers::count;
 use syntax::{FieldKind, Schema};
 
-use super::page::{self, Column, Control, Field, Form, Inline, Line, Page, Part, Table, count, link, text};
+use super::page::{self, Column, Control, Field, Form, Inline, Line, Page, Part, Table, link, text};
 use super::{PageRequest, prose, query};
 use crate::Api;
-use crate::api::listing::contains_all_words;
 
 /// The components that Alloy does not have.
 const ADDITIONAL_COMPONENTS: &[&str] =

@@ -4,10 +4,11 @@ use axum::http::header::REFERER;
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::Response;
 use component::Requester;
+use node_state::numbers::count;
 use runtime::{Findings, LoadError, LoadReport};
 use syntax::{Severity, Sources};
 
-use super::page::{Page, Part, State, count, link};
+use super::page::{Page, Part, State, link};
 use super::{PageRequest, frame, respond, truncation};
 use crate::Api;
 use crate::access::Caller;

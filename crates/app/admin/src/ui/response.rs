@@ -5,12 +5,12 @@ use axum::extract::{Query, State};
 use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, X_CONTENT_TYPE_OPTIONS};
 use axum::response::{IntoResponse, Response};
+use diagnosis::TargetRef;
+use diagnosis::response::{self, TargetResponse};
 use serde::Deserialize;
 
 use super::{CSP, text};
 use crate::access::{Caller, Right};
-use crate::api::diagnosis::job::TargetRef;
-use crate::api::diagnosis::response::{self, TargetResponse};
 use crate::api::watch::DebugRejection;
 use crate::{Api, respond_on_data_runtime};
 

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use node_state::flows::STEP_SECONDS;
+use node_state::numbers::number;
+
 use super::overview::capitalize;
 use super::page::{self, Column, Inline, Line, Table, text};
-use crate::api::flows::STEP_SECONDS;
 use crate::api::overview::DELAYED_SECONDS;
 use crate::api::overview::report::SignalFlow;
 use crate::api::rates::Rate;
@@ -46,10 +48,10 @@ fn row(flow: &SignalFlow) -> Vec<Line> {
         name,
         input_cell(flow),
         text(format_rate(flow.output_per_second)),
-        text(page::number(flow.dropped)),
+        text(number(flow.dropped)),
         lost_cell(flow.lost, flow.unconfirmed),
-        Vec::from_iter((flow.dead_letters > 0).then(|| Inline::Alert(page::number(flow.dead_letters)))),
-        text(page::number(flow.pending)),
+        Vec::from_iter((flow.dead_letters > 0).then(|| Inline::Alert(number(flow.dead_letters)))),
+        text(number(flow.pending)),
         age_cell(flow),
         history_cell(&flow.history),
     ]
@@ -73,11 +75,11 @@ fn format_rate(per_second: f64) -> String {
 pub(super) fn lost_cell(lost: u64, unconfirmed: u64) -> Line {
     let mut cell = match lost.saturating_sub(unconfirmed) {
         0 => text("0"),
-        certain => vec![Inline::Alert(page::number(certain))],
+        certain => vec![Inline::Alert(number(certain))],
     };
 
     if unconfirmed > 0 {
-        cell.push(Inline::Muted(format!(" and {} unconfirmed", page::number(unconfirmed))));
+        cell.push(Inline::Muted(format!(" and {} unconfirmed", number(unconfirmed))));
     }
     cell
 }

@@ -80,7 +80,8 @@ fn member(network: &Network, clock: &Clock, last_octet: u8) -> Member {
     };
     let targets = TargetRegistry::default();
     let registration = targets.register(&share.pool.clone(), Arc::new(NodeShare(share)));
-    let api = Api { cluster: Some(cluster.clone()), ..testing::api(&name, Path::new("/nowhere"), targets) };
+    let mut api = testing::api(&name, Path::new("/nowhere"), targets);
+    api.state.cluster = Some(cluster.clone());
     crate::register_peer_handlers(&api, &cluster);
     Member { api, _targets: registration }
 }

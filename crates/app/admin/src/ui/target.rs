@@ -2,17 +2,18 @@
 
 use std::time::{Duration, SystemTime};
 
+use diagnosis::TargetRef;
+use diagnosis::trace::{self, TraceRequest};
 use model::Labels;
+use node_state::listing::{self, TargetFilter, TargetRow};
+use node_state::numbers::count;
+use node_state::origin::{Hop, LabelChange};
+use node_state::ownership::compare_zones;
 
 use super::page::{self, Column, Inline, Line, Page, Part, Table, link, text};
 use super::{PageRequest, partial_data_notes, playground, query};
 use crate::Api;
-use crate::api::diagnosis::job::TargetRef;
-use crate::api::diagnosis::trace::{self, TraceRequest};
 use crate::api::explain::{self, Explanation};
-use crate::api::listing::{self, TargetFilter, TargetRow};
-use crate::api::origin::{Hop, LabelChange};
-use crate::api::ownership::compare_zones;
 
 pub(super) async fn page(api: &Api, location: &str, request: &PageRequest) -> Option<Page> {
     let (pool, key) = location.rsplit_once('/')?;
@@ -184,7 +185,7 @@ fn last_scrape(row: &TargetRow, url: &str) -> Vec<(String, Line)> {
     non_empty(vec![
         ("Time", ago.map_or("not yet".to_owned(), |ago| format!("{} ago", page::format_duration(ago)))),
         ("Duration", format!("{} ms", row.took_ms)),
-        ("Result", page::count(row.samples, "sample")),
+        ("Result", count(row.samples, "sample")),
         ("Failed on this owner", super::targets::failures(row)),
         ("Test command", format!("curl '{}'", url.replace('\'', "%27"))),
     ])

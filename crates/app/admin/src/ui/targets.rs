@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use node_state::listing::{self, SortOrder, TargetFilter, TargetListing, TargetRow};
+use node_state::numbers::{count, number};
+use node_state::target_labels::example_id;
+
 use super::page::{
-    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, format_duration, link,
-    number, text,
+    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, format_duration, link, text,
 };
 use super::{PageRequest, partial_data_notes, playground, query};
 use crate::Api;
 use crate::api::dropped::{self, DroppedQuery, DroppedTarget};
-use crate::api::listing::{self, SortOrder, TargetFilter, TargetListing, TargetRow};
-use crate::api::playground::example_id;
 
 /// Rows of a page.
 const PAGE_SIZE: usize = 100;
@@ -125,11 +126,11 @@ fn dropped_page(api: &Api, request: &PageRequest, page_number: usize) -> Page {
         limit: PAGE_SIZE,
         after: (page_number - 1) * PAGE_SIZE,
     };
-    let (count, all) = dropped::all(api, &query);
-    let title = match count {
+    let (total, all) = dropped::all(api, &query);
+    let title = match total {
         0 if !query.q.is_empty() => "No dropped targets match".to_owned(),
         0 => "All discovered targets are scraped".to_owned(),
-        _ => format!("{} not scraped", page::count(count, "discovered target")),
+        _ => format!("{} not scraped", count(total, "discovered target")),
     };
     let row = |dropped_target: DroppedTarget| {
         let reason = match dropped_target.rule {
@@ -159,7 +160,7 @@ fn dropped_page(api: &Api, request: &PageRequest, page_number: usize) -> Page {
         empty: text("None."),
     };
     let details = vec![vec![link("/targets", "Show active targets")]];
-    let pages = Part::Pages(pages(page_number, count, PAGE_SIZE, request));
+    let pages = Part::Pages(pages(page_number, total, PAGE_SIZE, request));
     let mut filter = filter(api, &TargetListing::default(), request);
     filter.fields.retain(|field| ["q", "health"].contains(&field.name));
     let parts = vec![Part::Summary { title, details }, Part::Form(filter), Part::Table(table), pages];

@@ -2,11 +2,12 @@
 
 use std::fmt::Write as _;
 
+use node_state::numbers::count;
 use syntax::is_display_control;
 use syntax::text_table::{self, Layout};
 
 use super::html::timestamp;
-use super::page::{ALL_PROBLEMS, Column, Inline, Line, Page, Part, ProblemView, Table, count};
+use super::page::{ALL_PROBLEMS, Column, Inline, Line, Page, Part, ProblemView, Table};
 
 /// A longer cell does not widen its column.
 const MAX_COLUMN_WIDTH: usize = 120;

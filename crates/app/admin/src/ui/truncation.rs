@@ -2,7 +2,9 @@
 
 use std::fmt::Write as _;
 
-use super::page::{Control, Inline, Line, Part, Table, count, number};
+use node_state::numbers::{count, number};
+
+use super::page::{Control, Inline, Line, Part, Table};
 
 /// The maximum number of table rows, which fits one row per node of the largest cluster.
 const MAX_ROWS: usize = 1_000;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
 use axum::response::Response;
+use node_state::numbers::{count, number};
 use syntax::{Array, Statement, Value};
 
 use super::PageRequest;
-use super::page::{self, Column, Control, Field, Form, Inline, Page, Part, Table, count, text};
+use super::page::{self, Column, Control, Field, Form, Inline, Page, Part, Table, text};
 use super::targets::pages;
 use crate::api::dropped::DroppedQuery;
 use crate::{Api, error_response, respond_on_data_runtime, response_stream};
@@ -109,8 +110,8 @@ pub(super) async fn page(
     let matches = Matches::find(api, (id, kind, name), request.get("q")).await?;
     let last_page = matches.count.div_ceil(PAGE_SIZE).max(1);
     let page_number = request.get("page").parse().unwrap_or(1).clamp(1, last_page);
-    let row = |(number, element): (usize, Value)| {
-        vec![text(page::number(number as u64 + 1)), vec![Inline::Code(element.to_string())]]
+    let row = |(index, element): (usize, Value)| {
+        vec![text(number(index as u64 + 1)), vec![Inline::Code(element.to_string())]]
     };
     let table = Table {
         id: "value",

@@ -7,7 +7,7 @@ mod score;
 use std::sync::Arc;
 use std::time::Duration;
 
-use admin::diagnosis::{Diagnosis, Outcome, Step};
+use diagnosis::report::{Diagnosis, Outcome, Step};
 use futures_util::future::join_all;
 use harness::{TIMEOUT, collector_binary, get, wait_until};
 use loadtest::local_cluster::Node;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use admin::diagnosis::{Outcome, Step};
+use diagnosis::report::{Outcome, Step};
 use rig::reference::{Fault, Ledger};
 
 use super::questions::Question;

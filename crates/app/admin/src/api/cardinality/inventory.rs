@@ -14,11 +14,11 @@ use hashbrown::HashSet;
 use metric_inventory::{Inventory, MAX_VALUES, Metric, Reduction, Request, Trait};
 use model::labels::{METRIC_NAME, hash_pairs};
 use model::{Chunk, MetricType, SeriesRef, SlotPart};
+use node_state::peer_query::{self, MissingNode, NodeQuery};
 use prometheus_components::remote_write::sent::{Endpoints, SentLayout, WriterRegistry};
 use serde::{Deserialize, Serialize};
 
 use super::sketch::{SKETCH_BYTES, Sketch, mix};
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, bad_request, error_response, respond_on_data_runtime};
 
 /// The number of concurrent peer requests. Each response may be megabytes in size.
@@ -44,9 +44,9 @@ impl PeerCall for TakeInventory {
     type Response = cluster::Json<Share>;
 }
 
-impl NodeQuery for TakeInventory {
+impl NodeQuery<Api> for TakeInventory {
     async fn respond(&self, api: &Api, request: &Request) -> Result<Share, String> {
-        scan(&api.cardinality.writers, request)
+        scan(&api.writers, request)
     }
 }
 

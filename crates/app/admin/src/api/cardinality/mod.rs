@@ -18,17 +18,16 @@ use std::time::{Duration, Instant};
 
 use axum::Json;
 use axum::extract::{Query, State};
-use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use cluster::{Cluster, PeerCall};
+use node_state::peer_query::{self, MissingNode, QueryError};
 use parking_lot::Mutex;
 use prometheus_components::remote_write::sent::WriterRegistry;
 use scrape::TargetRegistry;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::api::peer_query::{self, MissingNode};
-use crate::{Api, bad_request, error_response, respond_on_data_runtime, response_memory, success};
+use crate::{Api, query_error, respond_on_data_runtime, response_memory, success};
 use report::Context;
 pub(crate) use report::{LabelRow, Report, Saving};
 pub(crate) use selection::Selection;
@@ -50,8 +49,6 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Runs this node's cardinality scans one at a time, and caches their results. Clones share the cache.
 #[derive(Clone, Default)]
 pub struct Cardinality {
-    /// The components whose input counts as sent.
-    pub writers: WriterRegistry,
     cache: Arc<Mutex<VecDeque<Cached>>>,
 }
 
@@ -63,7 +60,12 @@ struct Cached {
 
 impl Cardinality {
     /// Returns this node's counts. It blocks, so it must not run on an asynchronous worker.
-    fn local(&self, targets: &TargetRegistry, selection: &Selection) -> Result<Summary, String> {
+    fn local(
+        &self,
+        targets: &TargetRegistry,
+        writers: &WriterRegistry,
+        selection: &Selection,
+    ) -> Result<Summary, String> {
         let Some(mut cache) = self.cache.try_lock_for(QUEUE_TIMEOUT) else {
             return Err("the node is busy with other cardinality requests; retry later".to_owned());
         };
@@ -74,7 +76,7 @@ impl Cardinality {
         }
 
         let result = if selection.is_sent() {
-            let snapshots: Vec<_> = self.writers.writers().values().map(|writer| writer.snapshot()).collect();
+            let snapshots: Vec<_> = writers.writers().values().map(|writer| writer.snapshot()).collect();
             scan::scan_sent(&snapshots, &targets.pools(), selection, memory::budget())
         } else {
             scan::scan(&targets.pools(), selection, memory::budget())
@@ -117,8 +119,8 @@ impl PeerCall for CountSelected {
 
 /// Registers the handlers for peer requests.
 pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
-    let (cardinality, targets) = (api.cardinality.clone(), api.targets.clone());
-    let count = move |selection| Ok(cardinality.local(&targets, &selection)?);
+    let (cardinality, targets, writers) = (api.cardinality.clone(), api.targets.clone(), api.writers.clone());
+    let count = move |selection| Ok(cardinality.local(&targets, &writers, &selection)?);
 
     cluster.calls().serve_blocking(&CountScraped, &api.data_runtime, count.clone());
     cluster.calls().serve_blocking(&CountSent, &api.data_runtime, count.clone());
@@ -126,23 +128,15 @@ pub(crate) fn register_peer_handlers(api: &Api, cluster: &Cluster) {
     inventory::register_peer_handler(api, cluster);
 }
 
-/// The reason why there is no report.
-pub(crate) enum Error {
-    /// The request is invalid.
-    Invalid(String),
-    /// This node is busy or out of memory.
-    Unavailable(String),
-}
-
 /// Returns the report for the cluster, and a warning for each node that it excludes.
 pub(crate) async fn cluster_wide(
     api: &Api,
     selection: &Selection,
     limit: usize,
-) -> Result<(Report, Vec<MissingNode>), Error> {
-    selection.validate().map_err(Error::Invalid)?;
+) -> Result<(Report, Vec<MissingNode>), QueryError> {
+    selection.validate().map_err(QueryError::Invalid)?;
     if !(1..=MAX_ROWS).contains(&limit) {
-        return Err(Error::Invalid(format!("limit must be between 1 and {MAX_ROWS}")));
+        return Err(QueryError::Invalid(format!("limit must be between 1 and {MAX_ROWS}")));
     }
     let components = if selection.has_rules() { api.controller.components() } else { Vec::new() };
     let report_of = |count: Count, selection: &Selection| {
@@ -179,15 +173,16 @@ struct Count {
     warnings: Vec<MissingNode>,
 }
 
-async fn count(api: &Api, selection: &Selection) -> Result<Count, Error> {
+async fn count(api: &Api, selection: &Selection) -> Result<Count, QueryError> {
     const SUBJECT: &str = "its series";
 
     let peers = api.cluster.as_ref().map_or(0, |cluster| cluster.peers().len().saturating_sub(1));
     let _reservation = response_memory::reserve(memory::budget(), peers * PEER_RESPONSE_BYTES)
-        .map_err(|error| Error::Unavailable(error.to_string()))?;
+        .map_err(|error| QueryError::Unavailable(error.to_string()))?;
     // The local scan runs while the peers run theirs.
-    let (cardinality, targets, own) = (api.cardinality.clone(), api.targets.clone(), selection.clone());
-    let local = api.data_runtime.spawn_blocking(move || cardinality.local(&targets, &own));
+    let (cardinality, state, own) = (api.cardinality.clone(), api.state.clone(), selection.clone());
+    let local =
+        api.data_runtime.spawn_blocking(move || cardinality.local(&state.targets, &state.writers, &own));
     let (responses, warnings) = if !selection.selector.is_empty() {
         peer_query::ask_others(api, &CountSelected, selection, SUBJECT).await
     } else if selection.is_sent() {
@@ -195,8 +190,8 @@ async fn count(api: &Api, selection: &Selection) -> Result<Count, Error> {
     } else {
         peer_query::ask_others(api, &CountScraped, selection, SUBJECT).await
     };
-    let local = local.await.map_err(|error| Error::Unavailable(error.to_string()))?;
-    let mut summary = local.map_err(Error::Unavailable)?;
+    let local = local.await.map_err(|error| QueryError::Unavailable(error.to_string()))?;
+    let mut summary = local.map_err(QueryError::Unavailable)?;
     let nodes = responses.len() + 1;
     for (_, response) in responses {
         summary.merge(response);
@@ -220,10 +215,7 @@ pub(crate) async fn get_report(
     let response = async move {
         match cluster_wide(&api, &selection, limit.unwrap_or(DEFAULT_LIMIT)).await {
             Ok((report, warnings)) => Json(success(json!(report), warnings)).into_response(),
-            Err(Error::Invalid(error)) => bad_request(&error),
-            Err(Error::Unavailable(error)) => {
-                error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", &error)
-            }
+            Err(error) => query_error(error),
         }
     };
     respond_on_data_runtime(&data, response).await

@@ -2,9 +2,8 @@
 
 use aggregate::Selector;
 use model::MatchOperator;
+use node_state::selector;
 use serde::{Deserialize, Serialize};
-
-use crate::api::selector;
 
 /// The labels that identify a replica of a workload. They are the default for aggregating a metric.
 const REPLICA_LABELS: [&str; 2] = ["instance", "pod"];

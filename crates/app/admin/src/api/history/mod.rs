@@ -12,10 +12,10 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
+use node_state::peer_query::{self, MissingNode, NodeQuery};
 use parking_lot::Mutex;
 use serde_json::json;
 
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
 use crate::{Api, respond_on_data_runtime, success};
 use recorder::Recorder;
 use timeline::{MAX_EVENTS, Timeline};
@@ -108,7 +108,7 @@ impl PeerCall for NodeHistory {
     type Response = cluster::Json<Excerpt>;
 }
 
-impl NodeQuery for NodeHistory {
+impl NodeQuery<Api> for NodeHistory {
     async fn respond(&self, api: &Api, limit: &usize) -> Result<Excerpt, String> {
         Ok(api.history.excerpt(*limit))
     }

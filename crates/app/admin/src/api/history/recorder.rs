@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
 use cluster::Cluster;
+use node_state::NodeState;
+use node_state::failure_causes::MAX_NAMES;
+use node_state::numbers::unix_millis;
 
 use super::timeline::{Event, EventKind, Timeline};
 use crate::Api;
-use crate::api::failure_causes::MAX_NAMES;
 use crate::api::problems::{self, Problem};
 
 pub(super) fn millis(time: SystemTime) -> u64 {
-    problems::unix_millis(time).unwrap_or_default()
+    unix_millis(time).unwrap_or_default()
 }
 
 /// Names the first targets, and gives the most common error.
@@ -129,7 +131,7 @@ impl Recorder {
 
     /// Returns the last reload while its effect can change. A rejected one is a problem, and is recorded as one.
     fn read_reload(&self) -> Option<Event> {
-        let Api { controller, targets, history, .. } = &self.api;
+        let Api { state: NodeState { controller, targets, .. }, history, .. } = &self.api;
         let status = controller.loads().borrow().clone();
         let change = status.change?;
         let detail = history.emptied_jobs().update(controller, targets, &change)?;

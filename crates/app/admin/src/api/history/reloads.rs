@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use component::Targets;
+use node_state::numbers::number;
+use node_state::topology;
 use parking_lot::Mutex;
 use runtime::{Change, Controller, TargetCounts};
 use scrape::TargetRegistry;
 use syntax::FromValue as _;
-
-use crate::topology;
-use crate::ui::number;
 
 /// For this long after a reload, changes in the targets of the affected jobs count as its effect. A changed
 /// discovery needs some time for its first result.

@@ -4,11 +4,12 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use node_state::failure_causes::{FailureCause, MAX_NAMES};
+use node_state::numbers::{count, number};
+
 use super::report::{Finding, FindingKind};
-use crate::api::failure_causes::{FailureCause, MAX_NAMES};
-use crate::api::problems::{self, Problem};
-use crate::api::problems::{ProblemKind, RecentLoss};
-use crate::ui::{count, format_duration, number};
+use crate::api::problems::{self, Problem, ProblemKind, RecentLoss};
+use crate::ui::format_duration;
 
 /// Problems with equal causes are one finding.
 #[derive(PartialEq, Eq, Hash)]

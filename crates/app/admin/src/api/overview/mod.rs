@@ -11,13 +11,13 @@ use axum::Json;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use cluster::Cluster;
+use node_state::flows::{self, Flow, FlowSummary};
+use node_state::numbers::count;
+use node_state::peer_query::{self, MissingNode};
 use serde_json::json;
 
-use crate::api::flows::{self, Flow, FlowSummary};
-use crate::api::peer_query::{self, MissingNode};
-use crate::api::problems::ProblemKind;
-use crate::api::problems::{self, Problem};
-use crate::ui::{capitalize, count};
+use crate::api::problems::{self, Problem, ProblemKind};
+use crate::ui::capitalize;
 use crate::{Api, not_ready_reason, respond_on_data_runtime, success_with_warnings};
 use report::{OverallState, Overview, SignalFlow, UnreachableNode};
 

@@ -5,10 +5,11 @@ use std::time::Instant;
 
 use model::relabel::{Action, Config, Rule};
 use model::{Labels, LabelsBuilder};
+use node_state::origin::{self, LabelChange};
+use node_state::target_labels::example_id;
 use serde::{Serialize, Serializer};
 
-use super::input::{InputKind, Inputs, example_id};
-use crate::api::origin::{self, LabelChange};
+use super::input::{InputKind, Inputs};
 
 /// The size limit of the text that one rule matches. A match cannot be interrupted, and takes time in
 /// proportion to the text.

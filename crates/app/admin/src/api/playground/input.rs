@@ -7,18 +7,17 @@ use component::is_same_or_subcomponent;
 use discovery_components::relabel::Arguments as Relabel;
 use model::relabel::{NameScheme, Rules};
 use model::{Labels, LabelsList, Layout};
+use node_state::numbers::number;
+use node_state::origin;
+use node_state::target_labels::mask_target;
+use node_state::topology::Topology;
 use runtime::ComponentInfo;
 use serde::Serialize;
 
 use crate::Api;
-use crate::api::origin;
-use crate::topology::Topology;
-use crate::ui::number;
 
 /// The number of paths that are followed upstream. Each pair of parallel branches doubles the paths.
 const MAX_PATHS: usize = 1_000;
-/// Replaces the value of a target label whose name indicates a secret.
-pub(super) const HIDDEN: &str = "xxxxx";
 
 /// What a component relabels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -157,24 +156,4 @@ fn scraped_series(api: &Api, components: &[ComponentInfo], id: &str) -> Vec<Scra
     }
 
     series
-}
-
-/// Masks everything that the target pages or the component's page mask.
-pub(super) fn mask_target(target: &Labels) -> Labels {
-    let target = scrape::redact_labels(target);
-    if !target.iter().any(|(name, _)| is_secret_label(name)) {
-        return target;
-    }
-
-    target.iter().map(|(name, value)| (name, if is_secret_label(name) { HIDDEN } else { value })).collect()
-}
-
-/// Discovery labels have arbitrary names, which do not indicate secrets.
-pub(crate) fn is_secret_label(name: &str) -> bool {
-    !name.starts_with("__meta_") && syntax::is_secret_name(name)
-}
-
-/// Identifies an input in links. It is derived from the masked labels, so that it reveals no secret.
-pub(crate) fn example_id(labels: &Labels) -> String {
-    format!("{:016x}", mask_target(labels).stable_hash())
 }

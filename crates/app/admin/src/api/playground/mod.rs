@@ -19,17 +19,18 @@ use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use model::Labels;
 use model::relabel::Rule;
+use node_state::listing::contains_all_words;
+use node_state::origin;
+use node_state::target_labels::{HIDDEN, example_id};
 use serde::Serialize;
 use serde_json::json;
 use tokio::sync::Semaphore;
 
-use crate::api::listing::contains_all_words;
-use crate::api::origin;
 use crate::{Api, error_response, respond_on_data_runtime, success};
 use evaluation::Evaluator;
 pub(crate) use evaluation::{Comparison, Difference, Outcome, Trace};
+pub(crate) use input::InputKind;
 use input::Inputs;
-pub(crate) use input::{InputKind, example_id, is_secret_label};
 pub(crate) use label_text::format as format_labels;
 pub(crate) use rule_text::Finding;
 pub(crate) use test_case::TestCase;
@@ -167,7 +168,7 @@ pub(crate) async fn run(api: &Api, id: &str, experiment: &Experiment) -> Result<
         _ => None,
     };
 
-    let has_masked_secrets = has_secrets && rules.as_ref().is_some_and(|rules| rules.contains(input::HIDDEN));
+    let has_masked_secrets = has_secrets && rules.as_ref().is_some_and(|rules| rules.contains(HIDDEN));
     Ok(Report { kind, text, findings: edited.findings, rules, has_masked_secrets, example, counts, test })
 }
 

@@ -4,11 +4,10 @@ use std::time::Instant;
 
 use component::RuleBlock;
 use model::relabel::{Config, NameScheme, Rule};
+use node_state::target_labels::HIDDEN;
 use serde::Serialize;
 use syntax::ast::{self, Stmt};
 use syntax::{Block as _, Budget, Diagnostic, Scope, Severity, Span, Warnings, mask_passwords, quoted};
-
-use super::input::HIDDEN;
 
 /// The limits of the text, several times the size of the longest rule sets in Kubernetes charts.
 const MAX_TEXT_BYTES: usize = 64 << 10;

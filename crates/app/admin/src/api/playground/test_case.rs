@@ -8,13 +8,14 @@ use std::time::Instant;
 use model::Labels;
 use model::labels::METRIC_NAME;
 use model::relabel::{NameScheme, Rule, is_valid_label_name};
+use node_state::target_labels::mask_target;
 use runtime::ComponentInfo;
 use serde::Serialize;
 use syntax::ast::Expr;
 use syntax::{Value, quoted};
 
 use super::evaluation::{Evaluator, Outcome, Trace};
-use super::input::{InputKind, Inputs, mask_target};
+use super::input::{InputKind, Inputs};
 use super::label_text;
 use crate::Api;
 

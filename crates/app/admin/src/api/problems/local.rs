@@ -1,23 +1,22 @@
 //! Collects the problems of this node from its components, its targets and its account.
 
-use super::{
-    DEAD_END, DELIVERY_FAILING, LARGE_SHARE_REJECTED, Problem, ProblemKind, RecentLoss, sort, unix_millis,
-};
-use crate::api::delivery::endpoint_host;
-use crate::api::failure_causes::{self, FailureCause};
-use crate::api::flows::{LossKey, LossRecord};
-use crate::api::log_sources;
-use crate::api::overview::report::Severity;
-use crate::ui::capitalize;
-use crate::ui::count;
-use crate::{Api, advice};
-use component::EndpointReport;
-use component::{EndpointCondition, HealthCause, HealthState};
-use runtime::ComponentInfo;
-use scrape::{Health, PoolTargets};
 use std::cell::LazyCell;
 use std::collections::{BTreeSet, HashSet};
 use std::time::SystemTime;
+
+use component::{EndpointCondition, EndpointReport, HealthCause, HealthState};
+use node_state::failure_causes::{self, FailureCause};
+use node_state::flows::{LossKey, LossRecord};
+use node_state::numbers::{count, unix_millis};
+use node_state::{advice, log_sources};
+use runtime::ComponentInfo;
+use scrape::{Health, PoolTargets};
+
+use super::{DEAD_END, DELIVERY_FAILING, LARGE_SHARE_REJECTED, Problem, ProblemKind, RecentLoss, sort};
+use crate::Api;
+use crate::api::delivery::endpoint_host;
+use crate::api::overview::report::Severity;
+use crate::ui::capitalize;
 
 /// Returns this node's problems.
 pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {

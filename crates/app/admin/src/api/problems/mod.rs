@@ -3,21 +3,19 @@
 mod local;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::SystemTime;
 
 use axum::Json;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use cluster::PeerCall;
+use node_state::failure_causes::{self, FailureCause};
+use node_state::numbers::number;
+use node_state::peer_query::{self, MissingNode, NodeQuery};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::api::failure_causes::{self, FailureCause};
 use crate::api::overview::report::Severity;
-use crate::api::peer_query::{self, MissingNode, NodeQuery};
-use crate::ui::number;
 use crate::{Api, bad_request, respond_on_data_runtime, success};
-
 pub(crate) use local::{local_problems, loss_problems};
 use local::{problem, target_problem, unread_files};
 
@@ -173,10 +171,6 @@ pub(crate) fn describe_down((down, total): (u64, u64)) -> String {
     }
 }
 
-pub(crate) fn unix_millis(time: SystemTime) -> Option<u64> {
-    u64::try_from(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_millis()).ok()
-}
-
 /// Returns a node's problems for merging.
 #[derive(Clone)]
 pub(crate) struct Problems;
@@ -187,7 +181,7 @@ impl PeerCall for Problems {
     type Response = cluster::Json<Vec<Problem>>;
 }
 
-impl NodeQuery for Problems {
+impl NodeQuery<Api> for Problems {
     async fn respond(&self, api: &Api, (): &()) -> Result<Vec<Problem>, String> {
         let mut problems = unread_files(api).await;
         problems.extend(mergeable_problems(api));

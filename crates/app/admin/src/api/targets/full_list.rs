@@ -5,13 +5,14 @@ use std::io::{self, Write};
 use axum::body::Bytes;
 use axum::response::Response;
 use cluster::Cluster;
+use node_state::peer_query::{self, MissingNode};
+use node_state::target_json::labels_json;
 use scrape::PoolTargets;
 use serde_json::{Map, Value, json};
 
 use super::pages::{FetchPage, PAGE_SIZE, Page, PageRequest, PoolTarget, TargetFormat, local_targets};
 use super::unowned::{Fingerprint, ScrapedTargets};
-use super::{TargetsQuery, labels_json, too_large, with_owner};
-use crate::api::peer_query::{self, MissingNode};
+use super::{TargetsQuery, too_large, with_owner};
 use crate::api::target_fields::TargetIdentity;
 use crate::response_stream::{self, write_element};
 use crate::{Api, response_memory};

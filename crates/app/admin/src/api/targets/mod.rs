@@ -11,11 +11,10 @@ use axum::Json;
 use axum::extract::{Query, State};
 use axum::response::{IntoResponse, Response};
 use memory::Exhausted;
-use model::Labels;
-use scrape::{Target, TargetRegistry};
-use serde_json::{Map, Value, json};
+use node_state::NodeState;
+use node_state::listing::{self, SortOrder, TargetFilter};
+use serde_json::{Value, json};
 
-use crate::api::listing::{self, SortOrder, TargetFilter};
 use crate::{Api, bad_request, respond_on_data_runtime, response_memory, success};
 pub(crate) use pages::register_peer_handlers;
 
@@ -123,7 +122,7 @@ async fn respond_to_search(api: &Api, query: &TargetsQuery) -> Result<Response, 
     };
     let cluster = api.cluster.clone().filter(|_| query.scope == "cluster");
     let nodes = cluster.as_ref().map_or(1, |cluster| cluster.peers().len());
-    let api = &Api { cluster, ..api.clone() };
+    let api = &NodeState { cluster, ..api.state.clone() };
 
     // Each node returns its first rows, which are sorted here.
     let mut fetched_rows = filter.rows.saturating_mul(nodes);
@@ -145,7 +144,7 @@ async fn respond_to_search(api: &Api, query: &TargetsQuery) -> Result<Response, 
 }
 
 /// Estimates the memory of a row from the first target of each pool.
-fn row_bytes(api: &Api) -> usize {
+fn row_bytes(api: &NodeState) -> usize {
     let pools = api.targets.pools();
     let samples = pools.iter().filter_map(|pool| pool.known.iter().next());
     samples.map(|stub| response_memory::target_bytes(&stub.discovered().labels())).max().unwrap_or_default()
@@ -154,68 +153,4 @@ fn row_bytes(api: &Api) -> usize {
 fn with_owner(mut target: Value, owner: &str) -> Value {
     target["owner"] = owner.into();
     target
-}
-
-/// The claim domain of a target: its pool's, unless it has inherited that of another component.
-pub(crate) fn claim_domain(pool: &str, target: &Target) -> String {
-    let component = cluster::domain_without_rank(pool);
-    format!("{}{}", target.domain.as_deref().unwrap_or(component), &pool[component.len()..])
-}
-
-/// The targets of a key that this node scrapes.
-pub(crate) fn scraped(target_registry: &TargetRegistry, domain: &str, key: u64) -> Vec<Value> {
-    let mut targets = Vec::new();
-    for pool in target_registry.pools() {
-        for target in pool.targets.iter().filter(|target| target.key == key) {
-            let status = target.status();
-            if status.owned && claim_domain(&pool.pool, target) == domain {
-                targets.push(local_target_json(&pool.pool, target));
-            }
-        }
-    }
-    targets
-}
-
-/// Formats a target from this node's state, regardless of its owner.
-pub(crate) fn local_target_json(pool: &str, target: &Target) -> Value {
-    let mut json = brief_target_json(pool, target);
-    json["discoveredLabels"] = labels_json(&target.discovered.labels());
-    json
-}
-
-/// Like [`local_target_json`], without the discovered labels.
-fn brief_target_json(pool: &str, target: &Target) -> Value {
-    let status = target.status();
-    let timestamp = |ms| jiff::Timestamp::from_millisecond(ms).unwrap_or_default().to_string();
-    // Prometheus shows a target that was never scraped with Go's zero time.
-    let last_scrape = if status.last_scrape == 0 {
-        "0001-01-01T00:00:00Z".to_owned()
-    } else {
-        timestamp(status.last_scrape)
-    };
-    json!({
-        "labels": labels_json(&target.labels),
-        "scrapePool": pool,
-        "scrapeUrl": target.url,
-        "globalUrl": target.url,
-        "lastError": status.last_error,
-        "lastWarning": status.warning,
-        "lastScrape": last_scrape,
-        "lastScrapeDuration": status.last_duration.as_secs_f64(),
-        "health": status.health.as_str(),
-        "healthSince": (status.health_changed_at > 0).then(|| timestamp(status.health_changed_at)),
-        "scrapeInterval": syntax::format_duration(target.interval),
-        "scrapeTimeout": syntax::format_duration(target.timeout),
-        "owner": "",
-        "zone": target.zone(),
-        "key": format!("{:016x}", target.key),
-        "samples": status.samples,
-        "bodyBytes": status.body_size,
-        "load": status.load_per_minute(target.interval),
-    })
-}
-
-fn labels_json(labels: &Labels) -> Value {
-    let labels = scrape::redact_labels(labels);
-    labels.iter().map(|(name, value)| (name.to_owned(), Value::from(value))).collect::<Map<_, _>>().into()
 }

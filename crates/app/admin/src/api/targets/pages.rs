@@ -4,15 +4,15 @@ use std::io::{self, Write as _};
 
 use axum::body::Bytes;
 use cluster::{Cluster, PeerCall, StatusReader};
+use node_state::ownership::{self, claim_domain};
+use node_state::target_json::{brief_target_json, local_target_json};
 use scrape::{PoolTargets, Target};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use tokio::runtime::Handle;
 
-use super::{brief_target_json, claim_domain, local_target_json};
 use crate::Api;
-use crate::api::ownership;
 use crate::response_memory::ResponseBuffer;
 use crate::response_stream::write_element;
 

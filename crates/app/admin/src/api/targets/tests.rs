@@ -11,7 +11,8 @@ use axum::body::{Body, Bytes};
 use axum::http::Request;
 use cluster::memory::Network;
 use cluster::{Clock, Cluster, Config};
-use scrape::{PoolTargets, Registration, TargetSource, TargetStatus};
+use model::Labels;
+use scrape::{PoolTargets, Registration, Target, TargetRegistry, TargetSource, TargetStatus};
 use tokio::runtime::Handle;
 use tower::ServiceExt as _;
 
@@ -61,8 +62,8 @@ async fn start_nodes() -> [(Api, Registration); 2] {
         let registry = TargetRegistry::default();
         let registration = registry.register("p", Arc::new(FixedPool(pool)));
 
-        let api =
-            Api { cluster: Some(cluster.clone()), ..testing::api(&name, Path::new("/nowhere"), registry) };
+        let mut api = testing::api(&name, Path::new("/nowhere"), registry);
+        api.state.cluster = Some(cluster.clone());
         crate::register_peer_handlers(&api, &cluster);
         (api, registration)
     };

@@ -6,11 +6,10 @@ mod layout;
 use std::collections::{BTreeSet, HashMap};
 
 use ::component::HealthCause;
+use node_state::numbers::{count, number};
 use runtime::ComponentInfo;
 
-use super::page::{
-    self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, count, link, text,
-};
+use super::page::{self, Column, Control, Field, Form, Inline, Line, Page, Part, State, Table, link, text};
 use super::{PageRequest, component, findings};
 use crate::Api;
 use crate::api::problems;
@@ -71,7 +70,7 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     details.extend(definition);
     details.extend((!failing.is_empty()).then(|| failure_links(&failing, request)));
     if drawing.omitted > 0 {
-        let omitted = page::number(drawing.omitted as u64);
+        let omitted = number(drawing.omitted as u64);
         let note = format!(
             "{omitted} more components exceed the limit of {MAX_DRAWN}. Select a component and hide \
                  unrelated ones."
