@@ -43,7 +43,7 @@ impl Explain {
         print!("{}", self.client.format_data(&data, render)?);
 
         let result: Step = decode(&data["result"])?;
-        Ok(if result.outcome == Outcome::Sent { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+        Ok(if result.outcome() == Outcome::Sent { ExitCode::SUCCESS } else { ExitCode::FAILURE })
     }
 }
 
@@ -52,7 +52,7 @@ fn render(diagnosis: &Diagnosis) -> String {
 
     if !diagnosis.steps.is_empty() {
         let rows = diagnosis.steps.iter().map(|step| {
-            [step.stage.title().to_owned(), step.outcome.of_step().to_owned(), step.description()]
+            [step.stage.title().to_owned(), step.outcome().of_step().to_owned(), step.description()]
         });
         text += &format!("\n{}", table(["STAGE", "RESULT", "DETAIL"], rows.collect()));
     }
@@ -60,8 +60,8 @@ fn render(diagnosis: &Diagnosis) -> String {
     let unsent = diagnosis
         .metrics
         .iter()
-        .filter(|metric| metric.result.outcome != Outcome::Sent && metric.result != diagnosis.result);
-    let is_certain = unsent.clone().all(|metric| metric.result.outcome != Outcome::Unconfirmed);
+        .filter(|metric| metric.result.outcome() != Outcome::Sent && metric.result != diagnosis.result);
+    let is_certain = unsent.clone().all(|metric| metric.result.outcome() != Outcome::Unconfirmed);
     let heading = if is_certain { "Metrics that are not sent" } else { "Metrics that may be missing" };
     let mut unsent: Vec<String> = unsent
         .map(|metric| format!("{} ({} series): {}", metric.name, metric.series, metric.result.description()))

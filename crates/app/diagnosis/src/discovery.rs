@@ -93,11 +93,8 @@ pub(super) fn empty_job(
             let cause = rule_dropping_all(this_node, input)
                 .or_else(|| failure(this_node, input).map(|cause| cause.step));
             if let Some(cause) = cause {
-                return Some(Step {
-                    outcome: Outcome::NotSent,
-                    text: format!("{text}: {}", cause.text),
-                    ..cause
-                });
+                let step = Step::failed(cause.stage, format!("{text}: {}", cause.text));
+                return Some(step.at(&cause.location).with_remedy(cause.remedy));
             }
             pending.push(input);
         }

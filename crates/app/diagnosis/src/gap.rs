@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::report::{Diagnosis, Outcome, Step};
+use crate::evidence::Fact;
+use crate::report::{Diagnosis, Step};
 
 /// The number of gaps that are kept. Nodes with the same configuration mostly report the same ones.
 const MAX_GAPS: usize = 5;
@@ -32,7 +33,7 @@ impl Gaps {
         other.0.into_iter().for_each(|gap| self.add(gap));
     }
 
-    /// Adds the first gap to the first line, and lists the others. An unknown name remains `NotFound`.
+    /// Adds the first gap to the first line, and lists the others.
     pub fn qualify(self, diagnosis: &mut Diagnosis) {
         let mut gaps = self.0.into_iter();
         let Some(gap) = gaps.next() else { return };
@@ -41,9 +42,7 @@ impl Gaps {
         result.text = format!("{}; however, {}", result.description(), gap.text);
         result.remedy = format!("{} {}", gap.remedy, result.remedy).trim().to_owned();
         result.location = gap.location;
-        if matches!(result.outcome, Outcome::Sent | Outcome::NotSent) {
-            result.outcome = Outcome::Unconfirmed;
-        }
+        result.add_fact(Fact::UncheckedPath);
 
         diagnosis.others.splice(..0, gaps);
     }
@@ -51,15 +50,15 @@ impl Gaps {
 
 #[cfg(test)]
 mod tests {
-    use super::super::report::Stage;
     use super::*;
+    use crate::report::{Outcome, Stage};
 
     #[test]
     fn unchecked_path_makes_a_negative_result_unconfirmed() {
         let mut diagnosis =
             Diagnosis::ending_at(Vec::new(), Step::failed(Stage::Monitor, "no job").at("a:1"));
         Gaps::default().qualify(&mut diagnosis);
-        assert_eq!(diagnosis.result.outcome, Outcome::NotSent);
+        assert_eq!(diagnosis.result.outcome(), Outcome::NotSent);
 
         let mut gaps = Gaps::default();
         for text in ["n1 is silent", "n1 is silent", "n2 is silent"] {

@@ -3,6 +3,7 @@
 
 mod discovery;
 pub mod duplicates;
+mod evidence;
 mod exporter;
 mod gap;
 mod items;
@@ -37,6 +38,7 @@ use node_state::peer_query::{self, MissingNode, QueryError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Semaphore;
 
+use evidence::Fact;
 use items::{Finding, ItemSignal};
 pub use job::TargetRef;
 use metrics::MetricsFinding;
@@ -170,14 +172,12 @@ pub async fn diagnose(
 /// Adds the result for the logs or the traces of a subject to that for its metrics.
 fn add_other_signal(diagnosis: &mut Diagnosis, mut other: report::Step) {
     // Most pods have no logs or spans in a given few seconds, so only a certain loss changes the result.
-    let is_loss =
-        matches!(other.outcome, Outcome::NotSent | Outcome::Partial) && other.stage != report::Stage::Source;
-    if is_loss && diagnosis.result.outcome == Outcome::Sent {
+    let is_loss = matches!(other.outcome(), Outcome::NotSent | Outcome::Partial)
+        && other.stage != report::Stage::Source;
+    if is_loss && diagnosis.result.outcome() == Outcome::Sent {
         let text = format!("the metrics are sent, but {}", other.text);
-        other = std::mem::replace(
-            &mut diagnosis.result,
-            report::Step { outcome: Outcome::Partial, text, ..other },
-        );
+        other =
+            std::mem::replace(&mut diagnosis.result, report::Step { text, ..other }.given(Fact::RestIsSent));
     }
     diagnosis.others.insert(0, other);
 }
@@ -207,13 +207,13 @@ async fn choose_meaning(
 
     let as_written = metrics::diagnose(this_node, question).await.map_err(QueryError::Invalid)?;
     let mut questions = vec![question.clone()];
-    if as_written.diagnosis.result.outcome != Outcome::NotFound {
+    if as_written.diagnosis.result.outcome() != Outcome::NotFound {
         return Ok((as_written, questions, true));
     }
 
     for alternative in question.alternatives() {
         let finding = metrics::diagnose(this_node, &alternative).await.map_err(QueryError::Invalid)?;
-        let outcome = finding.diagnosis.result.outcome;
+        let outcome = finding.diagnosis.result.outcome();
         if outcome == Outcome::NotFound {
             questions.push(alternative);
             continue;
@@ -238,7 +238,7 @@ async fn diagnose_logs_and_traces(this_node: &NodeState, target: &str) -> Option
 
     let mut findings: Vec<Finding> =
         [logs, traces].into_iter().flatten().filter(|finding| finding.is_found).collect();
-    findings.sort_by_key(|finding| finding.diagnosis.result.outcome);
+    findings.sort_by_key(|finding| finding.diagnosis.result.outcome());
 
     let Finding { mut diagnosis, warnings, .. } = findings.pop()?;
     diagnosis.others.splice(..0, findings.into_iter().map(|other| other.diagnosis.result));

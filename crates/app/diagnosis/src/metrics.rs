@@ -8,6 +8,7 @@ use node_state::numbers::number;
 use node_state::peer_query::MissingNode;
 use runtime::ComponentInfo;
 
+use crate::evidence::Fact;
 use crate::gap::Gaps;
 use crate::pushes::Pushes;
 use crate::query::{Name, ObjectKind, TargetQuery};
@@ -69,8 +70,8 @@ pub(super) async fn diagnose(this_node: &NodeState, question: &Question) -> Resu
 
     let mut pushes = Pushes::default();
     let diagnosis = match own {
-        Some(mut own) if has_series(&own) && own.result.outcome != Outcome::NotSent => {
-            if own.result.outcome == Outcome::Sent {
+        Some(mut own) if has_series(&own) && own.result.outcome() != Outcome::NotSent => {
+            if own.result.outcome() == Outcome::Sent {
                 unchecked.qualify(&mut own);
             }
             inquiry.add_unscraped(&subject, own).await
@@ -78,10 +79,10 @@ pub(super) async fn diagnose(this_node: &NodeState, question: &Question) -> Resu
         own => {
             pushes = Pushes::new(&subject, &survey.sent);
             let mut diagnosis = inquiry.beyond_own_targets(subject, own, survey).await;
-            if diagnosis.result.outcome == Outcome::Sent {
+            if diagnosis.result.outcome() == Outcome::Sent {
                 warnings.iter().for_each(|warning| unchecked.add(survey::silent_node(warning)));
                 unchecked.qualify(&mut diagnosis);
-            } else if diagnosis.result.outcome == Outcome::NotFound && down_elsewhere > 0 {
+            } else if diagnosis.result.outcome() == Outcome::NotFound && down_elsewhere > 0 {
                 let count = number(down_elsewhere as u64);
                 diagnosis.result.add_remedy(&format!("Targets that are down may have it: {count}."));
             }
@@ -93,7 +94,7 @@ pub(super) async fn diagnose(this_node: &NodeState, question: &Question) -> Resu
 
 /// Whether a diagnosis has followed series, so that it is about the requested metric.
 fn has_series(diagnosis: &Diagnosis) -> bool {
-    diagnosis.result.stage > Stage::Response || diagnosis.result.outcome == Outcome::Partial
+    diagnosis.result.stage > Stage::Response || diagnosis.result.outcome() == Outcome::Partial
 }
 
 /// A question, and what is needed to answer it.
@@ -115,7 +116,7 @@ impl Inquiry<'_> {
         let is_complete = sent.is_some() && survey.sent.series >= survey.related_series;
         if !is_complete && let Some(traced) = self.trace_related(&mut survey).await {
             sent = Some(match sent {
-                Some(sent) if traced.result.outcome == Outcome::NotSent => partly(traced, &sent),
+                Some(sent) if traced.result.outcome() == Outcome::NotSent => partly(traced, &sent),
                 _ => traced,
             });
         }
@@ -124,10 +125,12 @@ impl Inquiry<'_> {
         let Some(mut sent) = sent.take_if(|_| !self.question.metric.is_empty()) else {
             let mut cause = self.find_cause(subject, own, reporter_failure).await;
 
-            // The gaps turn this into `Unconfirmed`. A word without an underscore is likelier an unknown name.
+            // A word without an underscore is likelier an unknown name.
             let is_metric = self.question.target.is_empty() && self.question.metric.contains('_');
-            if is_metric && cause.result.outcome == Outcome::NotFound && !survey.sent.gaps.is_empty() {
-                cause.result.outcome = Outcome::NotSent;
+            if is_metric && cause.result.outcome() == Outcome::NotFound && !survey.sent.gaps.is_empty() {
+                cause.result.add_fact(Fact::UnsearchedMetric);
+                survey.sent.gaps.qualify(&mut cause);
+                return cause;
             }
             return with_other_sources(cause, sent, survey.sent);
         };
@@ -142,7 +145,7 @@ impl Inquiry<'_> {
         // The series of one pod come from one target, but those of several may come from the failing one too.
         let is_one_pod = subject.objects.first().is_some_and(|object| object.kind == ObjectKind::Pod);
         if let Some(failure) =
-            reporter_failure.filter(|_| !is_one_pod && sent.result.outcome == Outcome::Sent)
+            reporter_failure.filter(|_| !is_one_pod && sent.result.outcome() == Outcome::Sent)
         {
             let mut gaps = Gaps::default();
             gaps.add(failure);
@@ -163,7 +166,7 @@ impl Inquiry<'_> {
 
         // For a metric alone, the failure of an exporter that would have it is a cause too.
         let is_cause = target.is_empty() && diagnosis.result.stage == Stage::Scrape;
-        if diagnosis.result.outcome == Outcome::Unconfirmed && !has_series(&diagnosis) {
+        if diagnosis.result.outcome() == Outcome::Unconfirmed && !has_series(&diagnosis) {
             survey.sent.gaps.add(diagnosis.result);
             return None;
         }
@@ -238,7 +241,7 @@ impl Inquiry<'_> {
         let diagnosis = unscraped::conclude(subject, own, causes, has_jobs);
 
         match empty_job {
-            Some(step) if diagnosis.result.outcome == Outcome::NotFound => {
+            Some(step) if diagnosis.result.outcome() == Outcome::NotFound => {
                 Diagnosis::ending_at(Vec::new(), step)
             }
             _ => diagnosis,
@@ -258,11 +261,11 @@ impl Inquiry<'_> {
         if let Some(namespace) = subject.query.namespace() {
             let mut broken = monitors::broken_in(self.this_node, self.components, namespace).await;
             broken.truncate(MAX_OTHER_CAUSES);
-            if diagnosis.result.outcome == Outcome::Sent
+            if diagnosis.result.outcome() == Outcome::Sent
                 && self.question.metric.is_empty()
                 && !broken.is_empty()
             {
-                let first = Step { outcome: Outcome::Partial, ..broken.remove(0) };
+                let first = broken.remove(0).given(Fact::RestIsSent);
                 broken.push(std::mem::replace(&mut diagnosis.result, first));
             }
             diagnosis.others.splice(..0, broken);
@@ -289,7 +292,7 @@ impl Inquiry<'_> {
 /// Combines the `cause` with the series about the subject from `other` sources, and with unchecked paths.
 fn with_other_sources(mut cause: Diagnosis, other: Option<Diagnosis>, sent: Sent) -> Diagnosis {
     let Some(mut other) = other else {
-        if !has_series(&cause) && matches!(cause.result.outcome, Outcome::NotSent | Outcome::NotFound) {
+        if !has_series(&cause) && matches!(cause.result.outcome(), Outcome::NotSent | Outcome::NotFound) {
             sent.gaps.qualify(&mut cause);
         }
         return cause;
@@ -297,7 +300,7 @@ fn with_other_sources(mut cause: Diagnosis, other: Option<Diagnosis>, sent: Sent
 
     // A pod that pushes its metrics need not be scraped.
     let is_unscraped = cause.result.stage < Stage::Owner;
-    if cause.result.outcome == Outcome::NotFound {
+    if cause.result.outcome() == Outcome::NotFound {
         other
     } else if sent.is_pushed && is_unscraped {
         other.others.push(cause.result);
@@ -310,8 +313,9 @@ fn with_other_sources(mut cause: Diagnosis, other: Option<Diagnosis>, sent: Sent
 /// Adds to a `loss` that series from `other` sources are sent, if they are.
 fn partly(mut loss: Diagnosis, other: &Diagnosis) -> Diagnosis {
     let result = &mut loss.result;
-    if result.outcome == Outcome::NotSent && other.result.outcome <= Outcome::Partial {
-        result.outcome = Outcome::Partial;
+    let alone = result.outcome();
+    result.add_fact(Fact::OtherSeries(other.result.outcome()));
+    if result.outcome() != alone {
         result.add_remedy("Only series from other sources are sent.");
     }
 

@@ -2,6 +2,7 @@
 
 use node_state::NodeState;
 
+use crate::evidence::Fact;
 use crate::gap::Gaps;
 use crate::items::drops::{self, DroppingComponent};
 use crate::query::{ObjectKind, TargetQuery};
@@ -94,12 +95,12 @@ impl Pushes {
     /// Whether a loss before the writers would change the result.
     fn may_be_lost(&self, result: &Step, has_metric: bool) -> bool {
         if !self.has_series {
-            let is_missing = !matches!(result.outcome, Outcome::Sent | Outcome::Renamed | Outcome::Pending);
+            let is_missing = !matches!(result.outcome(), Outcome::Sent | Outcome::Renamed | Outcome::Pending);
             return is_missing && (result.stage < Stage::Owner || result.stage == Stage::Response);
         }
 
         // Without a metric, it is normal that rules drop some series.
-        result.outcome == Outcome::Sent
+        result.outcome() == Outcome::Sent
             && match self.coverage {
                 Coverage::All => false,
                 Coverage::Lacks(_) => has_metric || self.is_workload,
@@ -110,7 +111,7 @@ impl Pushes {
     /// The first recorded series may be dropped, while those of other pods are sent.
     fn qualify_loss(&self, diagnosis: &mut Diagnosis) {
         let is_incomplete = self.is_recording_recent && !matches!(self.coverage, Coverage::All);
-        if self.has_series && is_incomplete && diagnosis.result.outcome == Outcome::NotSent {
+        if self.has_series && is_incomplete && diagnosis.result.outcome() == Outcome::NotSent {
             Gaps::from(sent::recent_recording()).qualify(diagnosis);
         }
     }
@@ -118,7 +119,8 @@ impl Pushes {
     /// Further series of the subject may be dropped, while those that were found are sent.
     fn mention_filter(&self, diagnosis: &mut Diagnosis) {
         let filter = self.dropping.iter().find(|component| !component.is_on_branch);
-        if let Some(filter) = filter.filter(|_| self.has_series && diagnosis.result.outcome == Outcome::Sent)
+        if let Some(filter) =
+            filter.filter(|_| self.has_series && diagnosis.result.outcome() == Outcome::Sent)
         {
             diagnosis.result.add_remedy(&filter.note());
         }
@@ -130,12 +132,12 @@ impl Pushes {
             (Some(step), _) => Step { text: format!("some {}", step.text), ..step },
             (None, Coverage::Lacks(pod)) => {
                 let text = format!("some pods push no matching series to a writer, such as {pod}");
-                let missing = Step::new(Stage::Source, Outcome::Partial, text)
+                let missing = Step::failed(Stage::Source, text)
                     .with_remedy(format!("For the cause, run collector explain {pod}."));
 
                 let recent = self.is_recording_recent.then(sent::recent_recording);
                 if let Some(gap) = self.dropping.first().map(DroppingComponent::gap).or(recent) {
-                    diagnosis.others.insert(0, Step { outcome: Outcome::Unconfirmed, ..missing });
+                    diagnosis.others.insert(0, missing.given(Fact::UncheckedPath));
                     return Gaps::from(gap).qualify(diagnosis);
                 }
                 if !self.is_workload {
@@ -146,7 +148,7 @@ impl Pushes {
             (None, _) => return,
         };
 
-        replace_result(diagnosis, Step { outcome: Outcome::Partial, ..loss });
+        replace_result(diagnosis, loss.given(Fact::RestIsSent));
     }
 
     /// Corrects a result that blames discovery or a target for series that may be pushed.
@@ -162,12 +164,12 @@ impl Pushes {
         };
 
         // Other targets report series about the subject.
-        if diagnosis.result.outcome == Outcome::Partial {
-            step.outcome = Outcome::Partial;
+        if diagnosis.result.outcome() == Outcome::Partial {
+            step.add_fact(Fact::RestIsSent);
         }
 
-        let is_certain = step.outcome == Outcome::NotSent;
-        diagnosis.steps.retain(|earlier| earlier.outcome == Outcome::Sent);
+        let is_certain = step.outcome() == Outcome::NotSent;
+        diagnosis.steps.retain(|earlier| earlier.outcome() == Outcome::Sent);
         replace_result(diagnosis, step);
         if is_certain {
             self.gaps.qualify(diagnosis);
@@ -199,7 +201,7 @@ mod tests {
             let unknown = Step::new(Stage::Discovery, Outcome::NotFound, "nothing matches");
             let mut diagnosis = Diagnosis::ending_at(Vec::new(), unknown);
             pushes.correct_absent(&mut diagnosis, observed);
-            diagnosis.result.outcome
+            diagnosis.result.outcome()
         };
 
         assert_eq!(outcome(Pushes::default(), None), Outcome::NotFound);
@@ -222,7 +224,7 @@ mod tests {
             let mut diagnosis = Diagnosis::ending_at(Vec::new(), Step::passed(Stage::Receiver, "accepts"));
             let coverage = Coverage::Lacks("shop/cart-1".to_owned());
             Pushes { coverage, is_workload: true, ..pushes }.correct_sent(&mut diagnosis, observed);
-            diagnosis.result.outcome
+            diagnosis.result.outcome()
         };
 
         assert_eq!(outcome(Pushes::default(), None), Outcome::Partial);

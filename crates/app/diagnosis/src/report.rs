@@ -5,6 +5,9 @@ use std::fmt;
 use node_state::flows::LossKey;
 use serde::{Deserialize, Serialize};
 
+pub use crate::evidence::Evidence;
+use crate::evidence::{Fact, outcome};
+
 /// What happens to the data, from the best to the worst.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -123,8 +126,9 @@ impl Stage {
 pub struct Step {
     /// Where it happens.
     pub stage: Stage,
-    /// The effect on the data.
-    pub outcome: Outcome,
+    /// What is known about the effect on the data.
+    #[serde(rename = "outcome")]
+    pub evidence: Evidence,
     /// The description, without secrets.
     pub text: String,
     /// The file and line of the responsible block, or empty.
@@ -138,7 +142,8 @@ pub struct Step {
 
 impl Step {
     pub(crate) fn new(stage: Stage, outcome: Outcome, text: impl AsRef<str>) -> Self {
-        Self { stage, outcome, text: syntax::redact_urls(text.as_ref()).into_owned(), ..Self::default() }
+        let text = syntax::redact_urls(text.as_ref()).into_owned();
+        Self { stage, evidence: outcome.into(), text, ..Self::default() }
     }
 
     pub(crate) fn passed(stage: Stage, text: impl AsRef<str>) -> Self {
@@ -165,6 +170,22 @@ impl Step {
         Self { remedy: remedy.into(), ..self }
     }
 
+    /// Returns the step with one more fact.
+    pub(crate) fn given(mut self, fact: Fact) -> Self {
+        self.add_fact(fact);
+        self
+    }
+
+    pub(crate) fn add_fact(&mut self, fact: Fact) {
+        self.evidence = self.evidence.with(fact);
+    }
+
+    /// Returns the effect on the data.
+    #[must_use]
+    pub fn outcome(&self) -> Outcome {
+        outcome(&self.evidence)
+    }
+
     /// Appends a sentence to the remedy.
     pub(crate) fn add_remedy(&mut self, sentence: &str) {
         self.remedy = format!("{} {sentence}", self.remedy).trim_start().to_owned();
@@ -183,7 +204,7 @@ impl Step {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(format!("{}: {}. {}", self.outcome.title(), self.description(), self.remedy).trim_end())
+        f.write_str(format!("{}: {}. {}", self.outcome().title(), self.description(), self.remedy).trim_end())
     }
 }
 
@@ -222,5 +243,22 @@ impl Diagnosis {
     pub(crate) fn ending_at(mut steps: Vec<Step>, result: Step) -> Self {
         steps.push(result.clone());
         Self { result, steps, ..Self::default() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn step_is_encoded_with_its_outcome_alone() {
+        let step = Step::failed(Stage::Scrape, "fails").given(Fact::RestIsSent);
+        let encoded =
+            json!({ "stage": "scrape", "outcome": "partial", "text": "fails", "location": "", "remedy": "" });
+
+        assert_eq!(json!(step), encoded);
+        assert_eq!(serde_json::from_value::<Step>(encoded).unwrap(), step);
     }
 }

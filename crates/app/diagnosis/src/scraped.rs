@@ -8,6 +8,7 @@ use node_state::NodeState;
 use node_state::numbers::number;
 use runtime::ComponentInfo;
 
+use crate::evidence::Fact;
 use crate::report::{Diagnosis, Outcome, Stage, Step};
 use crate::response::MAX_REQUESTS;
 use crate::rules::COLLISION_REMEDY;
@@ -37,7 +38,7 @@ impl TracedTarget {
 
     /// Sorts the targets that have the metric first, and those that certainly lack it last.
     fn rank(&self) -> (bool, bool, Outcome, Reverse<Stage>) {
-        let Step { stage, outcome, .. } = *self.result();
+        let (stage, outcome) = (self.result().stage, self.result().outcome());
         (stage <= Stage::Response, stage == Stage::Response, outcome, Reverse(stage))
     }
 
@@ -62,7 +63,7 @@ pub(super) async fn diagnose(
     mark_collisions(&mut targets);
 
     let failures = failures(&targets);
-    let is_partial = targets.first()?.result().outcome == Outcome::Sent && !failures.is_empty();
+    let is_partial = targets.first()?.result().outcome() == Outcome::Sent && !failures.is_empty();
     let TracedTarget { found, trace } = targets.remove(if is_partial { failures[0] } else { 0 });
 
     let mut diagnosis = trace.diagnosis;
@@ -70,12 +71,11 @@ pub(super) async fn diagnose(
 
     let result = &mut diagnosis.result;
     if is_partial {
-        if result.outcome == Outcome::Unconfirmed {
+        if result.outcome() == Outcome::Unconfirmed {
             // These would be listed as not sent.
-            diagnosis.metrics.retain(|fate| fate.result.outcome != Outcome::Unconfirmed);
-        } else {
-            result.outcome = Outcome::Partial;
+            diagnosis.metrics.retain(|fate| fate.result.outcome() != Outcome::Unconfirmed);
         }
+        result.add_fact(Fact::OtherSeries(Outcome::Sent));
         result.text = format!(
             "for {} of {followed} targets, such as {}, {}",
             failures.len(),
@@ -93,12 +93,10 @@ pub(super) async fn diagnose(
         let count = number(matches.omitted_down as u64);
         result
             .add_remedy(&format!("{count} more are down; list them with collector cluster targets --down."));
-        if result.outcome == Outcome::Sent {
-            result.outcome = Outcome::Unconfirmed;
-        }
+        result.add_fact(Fact::UnfollowedFailures);
     }
 
-    targets.sort_by_key(|target| target.result().outcome == Outcome::Sent);
+    targets.sort_by_key(|target| target.result().outcome() == Outcome::Sent);
     for other in
         targets.iter().filter(|other| !other.trace.needs_scrape || other.result().stage != Stage::Response)
     {
@@ -146,7 +144,7 @@ fn mark_collisions(targets: &mut [TracedTarget]) {
 
     for TracedTarget { found, trace: Trace { diagnosis, .. } } in targets {
         let is_aggregated = diagnosis.steps.iter().any(|step| step.stage == Stage::Aggregation);
-        if diagnosis.result.outcome != Outcome::Sent || is_aggregated {
+        if diagnosis.result.outcome() != Outcome::Sent || is_aggregated {
             continue;
         }
 
@@ -162,18 +160,18 @@ fn mark_collisions(targets: &mut [TracedTarget]) {
 /// Returns the index of each target that loses data, or else of each that may. A closed port of a pod that is
 /// sent does not count.
 fn failures(targets: &[TracedTarget]) -> Vec<usize> {
-    let sent = targets.iter().filter(|target| target.result().outcome == Outcome::Sent);
+    let sent = targets.iter().filter(|target| target.result().outcome() == Outcome::Sent);
     let sent: HashSet<_> = sent.map(|target| (&target.found.target.pool, &target.found.instance)).collect();
 
     let has_failed = |target: &TracedTarget| {
-        matches!(target.result().outcome, Outcome::Partial | Outcome::Unconfirmed | Outcome::NotSent)
+        matches!(target.result().outcome(), Outcome::Partial | Outcome::Unconfirmed | Outcome::NotSent)
             && target.result().stage != Stage::Response
             && (target.result().stage > Stage::Scrape
                 || !sent.contains(&(&target.found.target.pool, &target.found.instance)))
     };
     let (possible, certain): (Vec<usize>, Vec<usize>) = (0..targets.len())
         .filter(|index| has_failed(&targets[*index]))
-        .partition(|index| targets[*index].result().outcome == Outcome::Unconfirmed);
+        .partition(|index| targets[*index].result().outcome() == Outcome::Unconfirmed);
 
     if certain.is_empty() { possible } else { certain }
 }

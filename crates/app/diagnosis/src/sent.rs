@@ -13,6 +13,7 @@ use runtime::ComponentInfo;
 use self_metrics::LossCause;
 use serde::{Deserialize, Serialize};
 
+use crate::evidence::Fact;
 use crate::gap::Gaps;
 use crate::items::drops::{self, DroppingComponent};
 use crate::pipeline::{OperationId, PipelineBuilder};
@@ -70,24 +71,22 @@ impl Sent {
     /// Removes the results of the nodes, and combines them. A node that loses data comes first.
     pub fn take_diagnosis(&mut self) -> Option<Diagnosis> {
         let mut nodes = std::mem::take(&mut self.diagnoses);
-        nodes.sort_by_key(|node| std::cmp::Reverse((node.result.outcome, unsent_series(node))));
+        nodes.sort_by_key(|node| std::cmp::Reverse((node.result.outcome(), unsent_series(node))));
 
         let node_count = nodes.len();
         let unsent: usize = nodes.iter().map(unsent_series).sum();
 
-        let is_any_sent = nodes.iter().any(|node| node.result.outcome <= Outcome::Partial);
+        let best = nodes.last()?.result.outcome();
         let mut nodes = nodes.into_iter();
         let mut worst = nodes.next()?;
-        if is_any_sent && worst.result.outcome == Outcome::NotSent {
-            worst.result.outcome = Outcome::Partial;
-        }
+        worst.result.add_fact(Fact::OtherSeries(best));
 
-        if node_count > 1 && self.series > 0 && worst.result.outcome <= Outcome::Partial {
+        if node_count > 1 && self.series > 0 && worst.result.outcome() <= Outcome::Partial {
             let [sent, all] =
                 [self.series.saturating_sub(unsent), self.series].map(|count| number(count as u64));
             let amount = if unsent == 0 { all } else { format!("{sent} of {all}") };
 
-            let link = if worst.result.outcome == Outcome::Sent { ", including" } else { ";" };
+            let link = if worst.result.outcome() == Outcome::Sent { ", including" } else { ";" };
             worst.result.text = format!("{amount} series on {node_count} nodes{link} {}", worst.result.text);
         }
 
@@ -97,7 +96,7 @@ impl Sent {
 }
 
 fn unsent_series(node: &Diagnosis) -> usize {
-    node.metrics.iter().filter(|fate| fate.result.outcome != Outcome::Sent).map(|fate| fate.series).sum()
+    node.metrics.iter().filter(|fate| fate.result.outcome() != Outcome::Sent).map(|fate| fate.series).sum()
 }
 
 /// A search of this node's writers.
@@ -155,7 +154,7 @@ impl WriterSearch<'_> {
 
         if !selected.is_empty() {
             let mut diagnosis = self.follow(&selected, &sent);
-            if diagnosis.result.outcome == Outcome::Sent {
+            if diagnosis.result.outcome() == Outcome::Sent {
                 let writers = selected.values().flat_map(|(_, writers)| writers.iter().copied());
                 self.earlier_losses(writers.collect()).qualify(&mut diagnosis);
             }

@@ -7,6 +7,7 @@ use model::labels::METRIC_NAME;
 use node_state::numbers::number;
 use scrape::series::is_report_series;
 
+use crate::evidence::Fact;
 use crate::pipeline::{Arrival, Pipeline, StepId, TracedSeries};
 use crate::query::visible;
 use crate::report::{Diagnosis, MetricFate, Outcome, Stage, Step};
@@ -49,7 +50,7 @@ impl Tally {
 
         let best = arrivals.into_iter().min_by_key(|arrival| {
             let step = pipeline.step(arrival.step);
-            (arrival.destination.is_none(), step.outcome, Reverse(step.stage), arrival.series.renamed_at)
+            (arrival.destination.is_none(), step.outcome(), Reverse(step.stage), arrival.series.renamed_at)
         });
         let Some(best) = best else { return };
         *self.metrics.entry((name.to_owned(), best.step)).or_default() += 1;
@@ -66,7 +67,7 @@ impl Tally {
         let result = self.result(pipeline, metric, url).unwrap_or_default();
 
         let mut metrics = Vec::from_iter(self.metrics);
-        metrics.sort_by_key(|((_, end), _)| Reverse(pipeline.step(*end).outcome));
+        metrics.sort_by_key(|((_, end), _)| Reverse(pipeline.step(*end).outcome()));
         let metrics = metrics.into_iter().take(MAX_METRICS);
 
         Diagnosis {
@@ -101,9 +102,9 @@ impl Tally {
         let ends = self.ends(pipeline);
         let total: u64 = ends.iter().map(|(_, series)| series).sum();
         let sent: u64 =
-            ends.iter().filter(|(end, _)| end.outcome == Outcome::Sent).map(|(_, series)| series).sum();
+            ends.iter().filter(|(end, _)| end.outcome() == Outcome::Sent).map(|(_, series)| series).sum();
 
-        let Some((delivery, _)) = ends.iter().find(|(end, _)| end.outcome == Outcome::Sent) else {
+        let Some((delivery, _)) = ends.iter().find(|(end, _)| end.outcome() == Outcome::Sent) else {
             let (end, _) = ends.iter().find(|(end, _)| end.stage >= Stage::Queue).or(ends.first())?;
             let remedy = format!("{} {}", end.remedy, self.name_hint(metric));
             return Some(Step::clone(end).with_remedy(remedy.trim()));
@@ -117,22 +118,22 @@ impl Tally {
 
         // Rules that drop some of a target's metrics are normal, unless the request is about one of those.
         let is_loss = |end: &&Step| {
-            end.outcome != Outcome::Sent
-                && (!metric.is_empty() || end.stage == Stage::Limit || end.outcome == Outcome::Partial)
+            end.outcome() != Outcome::Sent
+                && (!metric.is_empty() || end.stage == Stage::Limit || end.outcome() == Outcome::Partial)
         };
-        let mut losses =
-            self.visited.iter().map(|id| pipeline.step(*id)).filter(|step| step.outcome == Outcome::NotSent);
+        let mut losses = self
+            .visited
+            .iter()
+            .map(|id| pipeline.step(*id))
+            .filter(|step| step.outcome() == Outcome::NotSent);
         let failing_endpoint = losses.clone().find(|step| {
             step.stage == Stage::Receiver || (step.stage == Stage::WriteRules && !metric.is_empty())
         });
-        let is_uncertain = |end: &Step| end.outcome == Outcome::Unconfirmed;
+        let is_uncertain = |end: &Step| end.outcome() == Outcome::Unconfirmed;
         let other_loss = ends.iter().map(|(end, _)| *end).filter(is_loss).min_by_key(|end| is_uncertain(end));
         if let Some(loss) = failing_endpoint.or(other_loss) {
-            return Some(Step {
-                outcome: if is_uncertain(loss) { Outcome::Unconfirmed } else { Outcome::Partial },
-                text: format!("{summary}, but {}", loss.text),
-                ..loss.clone()
-            });
+            let text = format!("{summary}, but {}", loss.text);
+            return Some(Step { text, ..loss.clone() }.given(Fact::PipelineSends));
         }
 
         let example = self.example.as_ref()?;
@@ -140,14 +141,12 @@ impl Tally {
         if let Some(id) = example.renamed_at.filter(|_| !metric.is_empty() && name != metric) {
             let step = pipeline.step(id);
             let text = format!("{} turns {metric} into {name}", step.text);
-            return Some(
-                Step { outcome: Outcome::Renamed, text, ..step.clone() }.with_remedy("Query that name."),
-            );
+            return Some(Step { text, ..step.clone() }.given(Fact::Renamed).with_remedy("Query that name."));
         }
 
         let result = Step { text: format!("{summary}; {}", delivery.text), ..Step::clone(delivery) };
         let loss = if metric.is_empty() {
-            let largest = ends.iter().find(|(end, _)| end.outcome == Outcome::NotSent);
+            let largest = ends.iter().find(|(end, _)| end.outcome() == Outcome::NotSent);
             largest.map(|(end, series)| format!("For {} series, {}.", number(*series), end.description()))
         } else {
             losses.next().map(|step| format!("On another path, {}.", step.description()))

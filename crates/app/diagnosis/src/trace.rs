@@ -14,6 +14,7 @@ use scrape::series::is_report_series;
 use scrape::{Health, JobInspector, Target, TargetStatus};
 use serde::{Deserialize, Serialize};
 
+use crate::evidence::Fact;
 use crate::job::{Job, TargetRef};
 use crate::pipeline::{OperationId, Pipeline, PipelineBuilder};
 use crate::query::TargetQuery;
@@ -186,7 +187,7 @@ async fn trace(
         diagnosis
     };
 
-    if let Some(outcome) = series.outcome_of_drops().filter(|_| diagnosis.result.outcome == Outcome::Sent) {
+    if let Some(outcome) = series.outcome_of_drops().filter(|_| diagnosis.result.outcome() == Outcome::Sent) {
         let step = Step::new(Stage::Limit, outcome, series.describe_drops(&target));
         diagnosis.result = step.at(job.location()).with_remedy("Correct these samples at the target.");
     }
@@ -207,7 +208,7 @@ async fn trace(
         add_exporter_failure(&mut diagnosis, failure, &request.metric, is_absent);
     }
 
-    let is_sent = diagnosis.result.outcome == Outcome::Sent;
+    let is_sent = diagnosis.result.outcome() == Outcome::Sent;
     if is_sent && !request.metric.is_empty() && timestamps::are_exposed(this_node, &target) {
         needs_scrape = true;
         if request.may_scrape
@@ -227,9 +228,9 @@ fn add_exporter_failure(diagnosis: &mut Diagnosis, failure: Step, metric: &str, 
 
     if is_absent && !metric.is_empty() {
         *result = Step { text: format!("{metric} is not exposed, and {}", failure.text), ..failure.clone() };
-    } else if result.outcome == Outcome::Sent && metric.is_empty() {
-        *result = Step { outcome: Outcome::Partial, ..failure.clone() };
-    } else if result.outcome == Outcome::Sent {
+    } else if result.outcome() == Outcome::Sent && metric.is_empty() {
+        *result = failure.clone().given(Fact::RestIsSent);
+    } else if result.outcome() == Outcome::Sent {
         result.add_remedy(&format!("Other metrics may be missing: {}.", failure.text));
     }
     diagnosis.steps.insert(0, failure);

@@ -1,5 +1,6 @@
 //! Ranks the reasons why a subject is not scraped.
 
+use crate::evidence::Fact;
 use crate::report::{Diagnosis, Outcome, Stage, Step};
 use crate::subject::Subject;
 
@@ -55,7 +56,7 @@ pub(super) struct Cause {
 
 /// Whether a result states only that nothing was found, without a rule or a component that is responsible.
 pub(super) fn names_no_cause(result: &Step) -> bool {
-    result.outcome == Outcome::NotFound || result.is_general
+    result.outcome() == Outcome::NotFound || result.is_general
 }
 
 /// Adds a pod that matches a selector but has no target, with the first of its sorted `causes`.
@@ -63,13 +64,13 @@ pub(super) fn report_pod(pod: &str, causes: Vec<Cause>, diagnosis: &mut Diagnosi
     let text = format!("no job scrapes some of the matching pods, such as {pod}");
     let step = match causes.into_iter().find(|cause| cause.likelihood > Likelihood::Possible) {
         Some(Cause { step, .. }) => {
-            Step { outcome: Outcome::Partial, text: format!("{text}: {}", step.text), ..step }
+            Step { text: format!("{text}: {}", step.text), ..step }.given(Fact::RestIsSent)
         }
         None => Step::new(Stage::TargetRules, Outcome::Partial, text)
             .with_remedy(format!("For the cause, run collector explain {pod}.")),
     };
 
-    let other = if diagnosis.result.outcome == Outcome::Sent {
+    let other = if diagnosis.result.outcome() == Outcome::Sent {
         std::mem::replace(&mut diagnosis.result, step)
     } else {
         step
@@ -88,7 +89,7 @@ pub(super) fn conclude(
     // Most installations have a restricted or empty discovery, so a remote cause is only listed.
     let threshold = if scraped.is_some() { Likelihood::Likely } else { Likelihood::Possible };
     if scraped.is_some() {
-        causes.retain(|cause| cause.step.outcome != Outcome::NotFound);
+        causes.retain(|cause| cause.step.outcome() != Outcome::NotFound);
     }
 
     if causes.first().is_some_and(|cause| cause.likelihood >= Likelihood::Likely) {
@@ -126,17 +127,17 @@ fn unscraped(subject: Subject<'_>, cause: Option<Step>, has_jobs: bool) -> Diagn
     let general = Step { is_general: true, ..general };
     let result = match cause {
         // Such a cause is about a component, and may have nothing to do with the subject.
-        Some(cause) if cause.outcome == Outcome::NotFound => Step {
-            outcome: general.outcome,
-            is_general: true,
+        Some(cause) if cause.outcome() == Outcome::NotFound => Step {
+            stage: cause.stage,
             text: format!("{}, possibly because {}", general.text, cause.text),
             remedy: format!("{} {}", general.remedy, cause.remedy),
-            ..cause
+            location: cause.location,
+            ..general
         },
         cause => cause.unwrap_or(general),
     };
 
-    if result.outcome == Outcome::NotFound {
+    if result.outcome() == Outcome::NotFound {
         return Diagnosis { result, suggestions: suggestions.into_names(), ..Diagnosis::default() };
     }
     let steps =

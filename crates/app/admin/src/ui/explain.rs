@@ -61,7 +61,7 @@ fn parts(diagnosis: &Diagnosis, warnings: Vec<MissingNode>, request: &PageReques
     details.extend((!result.remedy.is_empty()).then(|| text(&result.remedy)));
 
     let mut parts = vec![
-        Part::Summary { title: result.outcome.title().to_owned(), details },
+        Part::Summary { title: result.outcome().title().to_owned(), details },
         Part::Notes(partial_data_notes(warnings)),
     ];
     if !diagnosis.suggestions.is_empty() {
@@ -100,7 +100,7 @@ fn detail(step: &Step) -> Line {
 
 fn step_section(title: &'static str, id: &'static str, steps: &[Step]) -> Option<Part> {
     let row = |step: &Step| {
-        vec![text(step.stage.title()), outcome(step.outcome, step.outcome.of_step()), detail(step)]
+        vec![text(step.stage.title()), outcome(step.outcome(), step.outcome().of_step()), detail(step)]
     };
     let columns = vec![Column::text("Stage"), Column::text("Result"), Column::text("Detail")];
 
@@ -110,7 +110,7 @@ fn step_section(title: &'static str, id: &'static str, steps: &[Step]) -> Option
 
 /// Describes where a metric ends. The error of an endpoint is omitted, because every row would repeat it.
 fn cause(result: &Step) -> Line {
-    match (result.outcome, result.stage) {
+    match (result.outcome(), result.stage) {
         (Outcome::Sent, _) => Line::new(),
         (_, Stage::Queue | Stage::Receiver) => text(result.stage.title()),
         _ => detail(result),
@@ -124,7 +124,7 @@ pub(super) fn metric_section(diagnosis: &Diagnosis, target: &str) -> Part {
         vec![
             vec![Inline::Link { to, text: name.clone(), is_code: true }],
             text(number(*series as u64)),
-            outcome(result.outcome, result.outcome.title()),
+            outcome(result.outcome(), result.outcome().title()),
             cause(result),
         ]
     };

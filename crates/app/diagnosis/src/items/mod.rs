@@ -133,9 +133,9 @@ pub(super) async fn diagnose(
     }
 
     let mut diagnosis = followed.unwrap_or_else(|| absence(&nodes, signal, &subject.title, exists));
-    if diagnosis.result.outcome == Outcome::Sent {
+    if diagnosis.result.outcome() == Outcome::Sent {
         pod_without_file(&nodes).into_iter().for_each(|gap| gaps.add(gap));
-    } else if diagnosis.result.stage == Stage::Source && diagnosis.result.outcome >= Outcome::Unconfirmed {
+    } else if diagnosis.result.stage == Stage::Source && diagnosis.result.outcome() >= Outcome::Unconfirmed {
         gaps.merge(survey::lost_nodes(this_node));
     }
 
@@ -144,7 +144,7 @@ pub(super) async fn diagnose(
 }
 
 fn is_unmatched_pattern(cause: &Step) -> bool {
-    (cause.stage, cause.outcome) == (Stage::Source, Outcome::NotSent)
+    (cause.stage, cause.outcome()) == (Stage::Source, Outcome::NotSent)
 }
 
 /// Reports a pod whose patterns match no file on any node, while those of another pod do. It is not a certain

@@ -357,7 +357,7 @@ impl Measurements<'_> {
             source: None,
         };
         let mut step = state.delivery(tenant);
-        if step.stage == Stage::Queue && step.outcome == Outcome::Pending {
+        if step.stage == Stage::Queue && step.outcome() == Outcome::Pending {
             if status.delivered == 0 && status.pending == 0 {
                 let text = format!("{} has sent no {items} to {url}, and has none queued", writer.id);
                 return Step::new(Stage::Queue, Outcome::Unconfirmed, text)
@@ -369,7 +369,7 @@ impl Measurements<'_> {
         }
 
         let is_same = |(id, other): &&(String, EndpointReport)| *id == writer.id && other.name == status.name;
-        let Some((_, before)) = self.before.iter().find(is_same).filter(|_| step.outcome == Outcome::Sent)
+        let Some((_, before)) = self.before.iter().find(is_same).filter(|_| step.outcome() == Outcome::Sent)
         else {
             return step;
         };

@@ -7,6 +7,7 @@ use node_state::log_sources::LogSourceState;
 
 use super::Observations;
 use super::observation::{Hop, Losses, Observation};
+use crate::evidence::Fact;
 use crate::report::{Diagnosis, Outcome, Stage, Step};
 
 /// The number of results that are listed beside the worst one.
@@ -42,7 +43,7 @@ pub(super) fn follow(nodes: &Observations, items: &str) -> Option<Diagnosis> {
     }
 
     let mut diagnosis = worst(fates)?;
-    if diagnosis.result.outcome == Outcome::Sent {
+    if diagnosis.result.outcome() == Outcome::Sent {
         diagnosis.result.text = format!("the {items} pass the pipeline, and {}", diagnosis.result.text);
     }
     Some(diagnosis)
@@ -61,7 +62,7 @@ fn is_seen_anywhere(nodes: &Observations, id: &str) -> bool {
 }
 
 fn is_relayed(fate: &Diagnosis) -> bool {
-    (fate.result.stage, fate.result.outcome) == (Stage::Forwarding, Outcome::Sent)
+    (fate.result.stage, fate.result.outcome()) == (Stage::Forwarding, Outcome::Sent)
 }
 
 /// Returns the components that have the subject, and do not receive it from another one.
@@ -100,12 +101,12 @@ impl<'a> Walk<'a> {
         // One source that is known to be read suffices, because a pod may have silent containers.
         let sources = self.node.sources.iter();
         let open = sources.filter(|source| source.component == id && source.state == LogSourceState::Reading);
-        let priority = |step: &&Step| (step.outcome != Outcome::Pending, step.outcome);
+        let priority = |step: &&Step| (step.outcome() != Outcome::Pending, step.outcome());
         let Some(step) = open.map(|source| &source.step).min_by_key(priority) else { return fate };
 
         // The state of a queue does not concern a source that has put nothing into it.
-        let is_silent = step.outcome == Outcome::Unconfirmed && fate.result.stage == Stage::Queue;
-        if is_silent || (fate.result.outcome == Outcome::Sent && step.outcome != Outcome::Sent) {
+        let is_silent = step.outcome() == Outcome::Unconfirmed && fate.result.stage == Stage::Queue;
+        if is_silent || (fate.result.outcome() == Outcome::Sent && step.outcome() != Outcome::Sent) {
             fate.result = step.clone();
         }
         if fate.steps.first().is_some_and(|first| first.stage == Stage::Processing) {
@@ -182,19 +183,19 @@ impl<'a> Walk<'a> {
 
 /// Combines the `step` of a component with the fate of its output.
 fn prepend(step: Step, mut rest: Diagnosis) -> Diagnosis {
-    if step.outcome == Outcome::NotSent || step.stage == Stage::Forwarding {
+    if step.outcome() == Outcome::NotSent || step.stage == Stage::Forwarding {
         return Diagnosis::ending_at(Vec::new(), step);
     }
 
     // Only a later step at which all items end is more important than a loss or a doubt here.
-    let is_decisive = match step.outcome {
+    let is_decisive = match step.outcome() {
         Outcome::Sent => false,
-        Outcome::Partial => rest.result.outcome <= Outcome::Partial,
-        _ => !matches!(rest.result.outcome, Outcome::NotSent | Outcome::Partial),
+        Outcome::Partial => rest.result.outcome() <= Outcome::Partial,
+        _ => !matches!(rest.result.outcome(), Outcome::NotSent | Outcome::Partial),
     };
     if is_decisive {
         let later = std::mem::replace(&mut rest.result, step.clone());
-        rest.others.extend(Some(later).filter(|later| later.outcome != Outcome::Sent));
+        rest.others.extend(Some(later).filter(|later| later.outcome() != Outcome::Sent));
     }
 
     rest.steps.insert(0, step);
@@ -203,25 +204,25 @@ fn prepend(step: Step, mut rest: Diagnosis) -> Diagnosis {
 
 /// Combines the fates of copies of the same items. A branch that filters is intended if another one delivers.
 fn of_branches(branches: Vec<Diagnosis>) -> Option<Diagnosis> {
-    let distance = |fate: &Diagnosis| match (fate.result.stage, fate.result.outcome) {
+    let distance = |fate: &Diagnosis| match (fate.result.stage, fate.result.outcome()) {
         (Stage::Forwarding, Outcome::NotSent) => Distance::NoWriter,
         (Stage::Processing, Outcome::NotSent) => Distance::Dropped,
         (Stage::Processing, _) => Distance::Filtered,
         _ => Distance::AtWriter,
     };
 
-    let is_delivered = branches.iter().any(|fate| fate.result.outcome == Outcome::Sent);
+    let is_delivered = branches.iter().any(|fate| fate.result.outcome() == Outcome::Sent);
     let closest = branches.iter().map(distance).min()?;
     let limit = if is_delivered { Distance::AtWriter } else { closest.max(Distance::Filtered) };
     let (relevant, rest): (Vec<_>, Vec<_>) = branches.into_iter().partition(|fate| distance(fate) <= limit);
 
-    let is_filter = |step: &&Step| (step.stage, step.outcome) == (Stage::Processing, Outcome::Partial);
+    let is_filter = |step: &&Step| (step.stage, step.outcome()) == (Stage::Processing, Outcome::Partial);
     let filters = relevant.iter().map(|fate| &fate.result).filter(is_filter);
     let filter_count = filters.map(|step| &step.text).collect::<BTreeSet<_>>().len();
 
     let mut fate = worst(relevant)?;
     if filter_count > 1 && fate.result.stage == Stage::Processing {
-        fate.result.outcome = Outcome::Unconfirmed;
+        fate.result.add_fact(Fact::ComplementaryFilters);
         fate.result.add_remedy("Another branch may send the dropped items.");
     }
 
@@ -241,8 +242,8 @@ enum Distance {
 
 /// Combines fates that should all be `Sent`. The worst one determines the first line.
 fn worst(mut fates: Vec<Diagnosis>) -> Option<Diagnosis> {
-    fates.sort_by_key(|fate| Reverse(fate.result.outcome));
-    let best = fates.last()?.result.outcome;
+    fates.sort_by_key(|fate| Reverse(fate.result.outcome()));
+    let best = fates.last()?.result.outcome();
 
     let mut fates = fates.into_iter();
     let mut first = fates.next()?;
@@ -253,11 +254,6 @@ fn worst(mut fates: Vec<Diagnosis>) -> Option<Diagnosis> {
         }
     }
 
-    if first.result.outcome == Outcome::NotSent {
-        first.result.outcome = match best {
-            Outcome::NotSent | Outcome::Unconfirmed => best,
-            _ => Outcome::Partial,
-        };
-    }
+    first.result.add_fact(Fact::OtherItems(best));
     Some(first)
 }

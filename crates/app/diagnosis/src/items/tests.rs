@@ -52,7 +52,7 @@ fn first_line_names_the_component_that_drops() {
 
 #[test]
 fn unobserved_component_passes_only_if_it_has_never_dropped() {
-    let outcome = |losses, delivery| result(vec![through(unseen(&["out"], losses), delivery)]).outcome;
+    let outcome = |losses, delivery| result(vec![through(unseen(&["out"], losses), delivery)]).outcome();
 
     assert_eq!(outcome(Losses::None, Outcome::Sent), Outcome::Sent);
     assert_eq!(outcome(Losses::Possible, Outcome::Sent), Outcome::Unconfirmed);
@@ -65,7 +65,7 @@ fn filtering_branch_is_no_loss_but_a_failing_writer_is() {
     let outcome = |branch: Hop| {
         let hops =
             vec![("in", passing(&["branch", "out"])), ("branch", branch), ("out", writer(Outcome::Sent))];
-        result(vec![node(hops)]).outcome
+        result(vec![node(hops)]).outcome()
     };
 
     assert_eq!(outcome(dropping(&["out"], false)), Outcome::Sent);
@@ -80,8 +80,8 @@ fn sampling_decision_of_another_node_applies() {
 
     assert!(path::is_waiting(&cluster(vec![receiving()])));
     assert!(!path::is_waiting(&cluster(vec![receiving(), owner()])));
-    assert_eq!(result(vec![receiving()]).outcome, Outcome::Unconfirmed);
-    assert_eq!(result(vec![receiving(), owner()]).outcome, Outcome::NotSent);
+    assert_eq!(result(vec![receiving()]).outcome(), Outcome::Unconfirmed);
+    assert_eq!(result(vec![receiving(), owner()]).outcome(), Outcome::NotSent);
 }
 
 #[test]
@@ -92,16 +92,16 @@ fn unreadable_source_counts_on_any_node_but_a_missing_file_only_alone() {
     };
     let sending = || through(passing(&["out"]), Outcome::Sent);
 
-    assert_eq!(result(vec![sending(), with_source(LogSourceState::Failed)]).outcome, Outcome::Partial);
-    assert_eq!(result(vec![sending(), with_source(LogSourceState::Missing)]).outcome, Outcome::Sent);
-    assert_eq!(result(vec![with_source(LogSourceState::Missing)]).outcome, Outcome::NotSent);
+    assert_eq!(result(vec![sending(), with_source(LogSourceState::Failed)]).outcome(), Outcome::Partial);
+    assert_eq!(result(vec![sending(), with_source(LogSourceState::Missing)]).outcome(), Outcome::Sent);
+    assert_eq!(result(vec![with_source(LogSourceState::Missing)]).outcome(), Outcome::NotSent);
 }
 
 #[test]
 fn silent_application_is_unconfirmed_if_it_could_push() {
     let outcome = |receiver: Option<&str>, title: &str| {
         let node = Observation { receiver: receiver.map(str::to_owned), ..Observation::default() };
-        absence(&cluster(vec![node]), ItemSignal::Logs, title, true).result.outcome
+        absence(&cluster(vec![node]), ItemSignal::Logs, title, true).result.outcome()
     };
 
     assert_eq!(outcome(Some("in"), "cart-0"), Outcome::Unconfirmed);

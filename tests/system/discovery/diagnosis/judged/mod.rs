@@ -58,7 +58,7 @@ fn deviations(plan: &FaultPlan, ledger: &Ledger) -> Vec<String> {
 async fn ask(node: &Node, question: &Question<'_>) -> Step {
     let (status, body) = get(&node.url(&question.path())).await;
     if status == 503 {
-        return Step { outcome: Outcome::Unconfirmed, text: body, ..Step::default() };
+        return Step { evidence: Outcome::Unconfirmed.into(), text: body, ..Step::default() };
     }
     assert_eq!(status, 200, "{question}: {body}");
 

@@ -72,7 +72,7 @@ impl Score {
             && names(&line, Fault::WriteRule);
 
         self.questions += 1;
-        match (result.outcome, stored) {
+        match (result.outcome(), stored) {
             (Outcome::Sent, Stored::All)
             | (Outcome::Partial, Stored::Part)
             | (Outcome::NotSent, Stored::Nothing | Stored::NoSource)
