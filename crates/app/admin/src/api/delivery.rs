@@ -8,6 +8,7 @@ use component::{EndpointReport, HealthCause, HealthState};
 use node_state::flows::Flows;
 use node_state::peer_query::{self, NodeQuery};
 use runtime::Controller;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{Api, respond_on_data_runtime, success};
@@ -25,30 +26,61 @@ pub(crate) struct EndpointStatus {
     pub message: String,
 }
 
-impl EndpointStatus {
-    /// The format of the API and of the peer response.
-    fn to_json(&self) -> Value {
-        let report = &self.report;
-        json!({
-            "component": self.component,
-            "name": report.name,
-            "url": report.url,
-            "items": report.items,
-            "sentSamples": report.delivered,
-            "filteredSamples": report.filtered,
-            "waitingSamples": report.pending,
-            "heldSamples": report.held,
-            "deadLetters": report.dead_letters,
-            "lostSamples": report.lost,
-            "unconfirmedSamples": report.unconfirmed,
-            "diskBytes": report.disk_bytes,
-            "diskMaxBytes": report.disk_max_bytes,
-            "behindSeconds": report.lag.as_secs(),
-            "diskFullInSeconds": self.disk_full_in_seconds,
-            "healthy": self.healthy,
-            "message": self.message,
-        })
+/// An endpoint in the format of the peer response. The counts are of `items`, despite their names.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(crate) struct EndpointRow {
+    component: String,
+    name: String,
+    url: String,
+    items: String,
+    sent_samples: u64,
+    filtered_samples: u64,
+    waiting_samples: u64,
+    held_samples: u64,
+    dead_letters: u64,
+    lost_samples: u64,
+    unconfirmed_samples: u64,
+    disk_bytes: u64,
+    disk_max_bytes: u64,
+    behind_seconds: u64,
+    disk_full_in_seconds: Option<u64>,
+    healthy: bool,
+    message: String,
+}
+
+impl From<EndpointStatus> for EndpointRow {
+    fn from(
+        EndpointStatus { component, report, disk_full_in_seconds, healthy, message }: EndpointStatus,
+    ) -> Self {
+        Self {
+            component,
+            name: report.name,
+            url: report.url,
+            items: report.items.to_owned(),
+            sent_samples: report.delivered,
+            filtered_samples: report.filtered,
+            waiting_samples: report.pending,
+            held_samples: report.held,
+            dead_letters: report.dead_letters,
+            lost_samples: report.lost,
+            unconfirmed_samples: report.unconfirmed,
+            disk_bytes: report.disk_bytes,
+            disk_max_bytes: report.disk_max_bytes,
+            behind_seconds: report.lag.as_secs(),
+            disk_full_in_seconds,
+            healthy,
+            message,
+        }
     }
+}
+
+/// An endpoint in the format of the API.
+#[derive(Serialize)]
+struct NodeEndpoint<'a> {
+    node: &'a str,
+    #[serde(flatten)]
+    endpoint: &'a EndpointRow,
 }
 
 /// Returns the host and port of an endpoint's URL. Those of Kafka and syslog may not be valid URLs.
@@ -65,12 +97,12 @@ pub(crate) struct Delivery;
 impl PeerCall for Delivery {
     const KIND: &str = "delivery";
     type Request = ();
-    type Response = cluster::Json<Vec<Value>>;
+    type Response = cluster::Json<Vec<EndpointRow>>;
 }
 
 impl NodeQuery<Api> for Delivery {
-    async fn respond(&self, api: &Api, (): &()) -> Result<Vec<Value>, String> {
-        Ok(local_endpoints(&api.controller, &api.flows).iter().map(EndpointStatus::to_json).collect())
+    async fn respond(&self, api: &Api, (): &()) -> Result<Vec<EndpointRow>, String> {
+        Ok(local_endpoints(&api.controller, &api.flows).into_iter().map(EndpointRow::from).collect())
     }
 }
 
@@ -83,11 +115,8 @@ pub(crate) async fn list(State(api): State<Api>) -> Response {
 async fn build_response(api: &Api) -> Value {
     let (responses, warnings) = peer_query::ask_all(api, &Delivery, &(), "its delivery status").await;
     let mut endpoints = Vec::new();
-    for (node, remote) in responses {
-        for mut endpoint in remote {
-            endpoint["node"] = node.as_str().into();
-            endpoints.push(endpoint);
-        }
+    for (node, rows) in &responses {
+        endpoints.extend(rows.iter().map(|endpoint| NodeEndpoint { node, endpoint }));
     }
     success(json!({ "endpoints": endpoints }), warnings)
 }
@@ -120,6 +149,20 @@ pub(crate) fn max_lag_seconds(controller: &Controller) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn endpoint_of_a_peer_is_listed_with_all_its_fields() {
+        let mut fields = json!({
+            "component": "loki.write.a", "name": "a", "url": "http://loki", "items": "log entries",
+            "sentSamples": 1, "filteredSamples": 2, "waitingSamples": 3, "heldSamples": 4, "deadLetters": 5,
+            "lostSamples": 6, "unconfirmedSamples": 7, "diskBytes": 8, "diskMaxBytes": 9, "behindSeconds": 10,
+            "diskFullInSeconds": null, "healthy": true, "message": "",
+        });
+        let endpoint = &serde_json::from_value(fields.clone()).unwrap();
+
+        fields["node"] = "n2".into();
+        assert_eq!(json!(NodeEndpoint { node: "n2", endpoint }), fields);
+    }
 
     #[test]
     fn host_omits_credentials_and_path() {
