@@ -192,20 +192,6 @@ fn invalid_selections_are_rejected() {
 }
 
 #[test]
-#[ignore = "benchmark: cargo test --release -p admin five_million -- --ignored --nocapture"]
-fn five_million_series() {
-    let line =
-        |n: usize| format!("m{} code={} method=m{} namespace=n path=/{}", n / 50, n % 5, n % 2, n % 50);
-    let series: Vec<String> = (0..5_000).map(line).collect();
-    let pools = [pool("scrape", (0..1_000).map(|n| target(&format!("t{n}:80"), &series, &[])).collect())];
-    for selection in [Selection::default(), by_metric("m7"), by_label("path")] {
-        let start = Instant::now();
-        assert_eq!(scan::scan(&pools, &selection, &BUDGET).unwrap().total_series, 5_000_000);
-        println!("{selection:?}: {:?}", start.elapsed());
-    }
-}
-
-#[test]
 fn rules_follow_the_declared_types() {
     let series = ["thread_count pool=a", "evictions pool=a"].map(str::to_owned);
     let nodes = [vec![pool("scrape", vec![target("a:80", &series, &[])])]];

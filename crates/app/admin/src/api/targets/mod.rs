@@ -4,7 +4,7 @@
 mod full_list;
 mod pages;
 #[cfg(test)]
-mod tests;
+mod scenarios;
 mod unowned;
 
 use axum::Json;
