@@ -1,24 +1,24 @@
 //! The admitted series of one source. Decisions are cached per chunk, so that an unchanged layout needs no
 //! work per series. Times are milliseconds on the limiter's clock.
 
+mod decision;
+
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use component::StateCharge;
+use model::Batch;
 use model::source_state::SourceId;
 use model::stale::is_stale;
-use model::{Batch, SlotPart};
-use scrape::series::{group_hash, is_report_series};
 
 use super::accounts::{Account, ExcessCounts};
 use super::holders::SeriesId;
 use super::limiter::Limiter;
 use super::own_series::{Funding, OwnSeries};
 use super::permissions::Permissions;
-use super::plan::{Group, Plan, Rejection, admit_groups, rejection};
+use super::plan::{Plan, Rejection, rejection};
 use super::state::SeriesList;
 use super::target_tag::TargetTag;
-use super::workloads::Owner;
 use crate::reach::Reach;
 
 /// The estimated memory of an admitted series: its entries in the tables of the source and the account, with
@@ -57,14 +57,6 @@ impl AdmittedSeries {
     fn new(account: &Arc<Account>, target: TargetTag, last_sample: LastSample, now: u64) -> Self {
         Self { account: account.clone(), last_seen: now, last_sample, target }
     }
-}
-
-/// A row whose series is not admitted yet. `plan` and `group` are indexes.
-struct Candidate {
-    plan: usize,
-    row: u16,
-    hash: u64,
-    group: usize,
 }
 
 impl Plan {
@@ -310,135 +302,6 @@ impl Source {
         }
     }
 
-    /// Adds a series if another source holds it. Returns whether it did.
-    fn try_continue(&mut self, hash: u64, admitted: AdmittedSeries) -> bool {
-        if !admitted.account.try_share(SeriesId::new(hash, self.replica)) {
-            return false;
-        }
-
-        self.series.insert(hash, admitted);
-        self.has_decided = true;
-        self.reconsider_rejections();
-        true
-    }
-
-    /// Decides on the chunks that are new or have rejected rows. A group can span several chunks.
-    fn decide(&mut self, batch: &Batch, plans: &mut [Plan], limiter: &Limiter, now: u64) {
-        let target = TargetTag::of(batch);
-        self.targets.insert(target);
-
-        let mut candidates: Vec<Candidate> = Vec::new();
-        let mut groups: Vec<Group<'_>> = Vec::new();
-        let mut group_indexes: HashMap<(&str, u64), usize> = HashMap::new();
-        let mut accounts: HashMap<&str, Arc<Account>> = HashMap::new();
-        let mut new_hashes: HashSet<u64> = HashSet::new();
-        let mut previously_rejected: Vec<(usize, Vec<u16>)> = Vec::new();
-        let peer_series = batch.slot.is_none().then(|| limiter.peer_series.load_full());
-        let mut ended_reports: HashSet<&str> = HashSet::new();
-        let mut rest: &[f64] = &batch.values;
-        for (index, (chunk, plan)) in batch.layout.chunks().iter().zip(plans.iter_mut()).enumerate() {
-            let start = batch.len() - rest.len();
-            let (values, after) = rest.split_at(chunk.len());
-            rest = after;
-            if plan.generation.is_some() && plan.rejected.is_empty() {
-                continue;
-            }
-            previously_rejected.push((index, std::mem::take(&mut plan.rejected)));
-            plan.admitted.clear();
-            plan.excess.clear();
-            for (row, series) in chunk.iter().enumerate() {
-                let Some(value) = series.get(&limiter.label) else { continue };
-                let hash = series.stable_hash();
-
-                let name = series.metric_name();
-                if is_report_series(name) {
-                    // The markers of generated series share a batch with those of exposed series.
-                    let is_marker = is_stale(values[row]) && !self.series.contains_key(&hash);
-                    if may_be_report(batch) || (is_marker && ended_reports.insert(name)) {
-                        continue;
-                    }
-                }
-
-                let is_permitted = self.permissions.as_mut().is_some_and(|permitted| permitted.redeem(hash));
-                let has_switched_node = peer_series
-                    .as_ref()
-                    .is_some_and(|on_peers| !self.series.contains_key(&hash) && on_peers.contains(hash));
-                if is_permitted || has_switched_node {
-                    self.adopt(&limiter.accounts.get(value), target, [hash].into_iter(), now);
-                }
-
-                if let Some(admitted) = self.series.get_mut(&hash) {
-                    if admitted.last_sample == LastSample::None {
-                        admitted.account.identify(SeriesId::new(hash, self.replica), Owner::of(&series));
-                    }
-                    (admitted.last_seen, admitted.last_sample) = (now, LastSample::of(values[row]));
-                    admitted.target = target;
-                    plan.admitted.push(hash);
-                    continue;
-                }
-
-                let account = accounts.entry(value).or_insert_with(|| limiter.accounts.get(value));
-                let continued = AdmittedSeries::new(account, target, LastSample::of(values[row]), now);
-
-                // A series that is already a candidate of this batch is decided with its group.
-                if !new_hashes.contains(&hash) && self.try_continue(hash, continued) {
-                    account.identify(SeriesId::new(hash, self.replica), Owner::of(&series));
-                    plan.admitted.push(hash);
-                } else if is_stale(values[row]) {
-                    let is_rejected = self.has_decided || batch.slot.is_none();
-                    plan.rejected.extend(is_rejected.then_some(row as u16));
-                } else {
-                    let rank = batch.layout.ranks().map(|ranks| ranks[start + row]);
-                    let group =
-                        *group_indexes.entry((value, group_hash(series.iter()))).or_insert_with(|| {
-                            groups.push(Group {
-                                account: account.clone(),
-                                value,
-                                owner: Owner::of(&series),
-                                metric: series.metric_name(),
-                                size: 0,
-                                rank,
-                                is_admitted: false,
-                            });
-                            groups.len() - 1
-                        });
-                    groups[group].rank = groups[group].rank.min(rank);
-
-                    // A batch can have several samples of one series.
-                    groups[group].size += u64::from(new_hashes.insert(hash));
-                    candidates.push(Candidate { plan: index, row: row as u16, hash, group });
-                }
-            }
-        }
-        if !groups.is_empty() && limiter.state_limit.allows(SERIES_BYTES) {
-            admit_groups(&mut groups, batch, &limiter.label, self.funding(limiter.reach));
-        }
-        for Candidate { plan, row, hash, group } in candidates {
-            let (plan, group) = (&mut plans[plan], &groups[group]);
-            if group.is_admitted {
-                let admitted = AdmittedSeries::new(&group.account, target, LastSample::Value, now);
-                if self.series.insert(hash, admitted).is_none() {
-                    group.account.hold_admitted(SeriesId::new(hash, self.replica), group.owner);
-                }
-                plan.admitted.push(hash);
-            } else {
-                plan.rejected.push(row);
-                plan.add_excess(group);
-            }
-        }
-        self.has_decided |= !groups.is_empty();
-        self.generation += u64::from(groups.iter().any(|group| group.is_admitted));
-        for (index, rejected) in previously_rejected {
-            let plan = &mut plans[index];
-            plan.generation = Some(self.generation);
-            plan.rejected.sort_unstable();
-            if plan.rejected != rejected {
-                (plan.remaining, plan.output) = (None, None);
-            }
-        }
-        self.charge.resize(SERIES_BYTES * self.series.len());
-    }
-
     /// Removes the plans of dropped chunks.
     fn purge_plans(&mut self) {
         let series = &mut self.series;
@@ -570,12 +433,6 @@ impl Drop for Source {
     fn drop(&mut self) {
         self.release_all();
     }
-}
-
-/// Returns whether a scraper may have generated the batch. A target can expose any number of series with the
-/// same names, but `scrape_failure_reason` is alone in its batch. A pushed batch has no slot.
-fn may_be_report(batch: &Batch) -> bool {
-    batch.slot.is_some_and(|slot| batch.len() == 1 || slot.part == SlotPart::Report)
 }
 
 /// Returns whether the batch has the staleness marker for `up` that follows the removal of a target. The
