@@ -10,6 +10,7 @@ mod membership;
 mod reload;
 mod response_memory;
 mod response_stream;
+mod routing;
 #[cfg(test)]
 mod testing;
 mod ui;
@@ -22,9 +23,9 @@ use std::time::Duration;
 use axum::extract::{OriginalUri, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
 use axum::{Json, Router};
 use diagnosis::duplicates::DuplicateScrapes;
+use futures_util::future::BoxFuture;
 use node_state::NodeState;
 use node_state::blocking::run_on_data_runtime;
 use node_state::peer_query::{self, MissingNode, QueryError};
@@ -53,6 +54,7 @@ use listener::request_tracing;
 pub use listener::{Listener, bind, gate};
 pub use membership::Clustering;
 pub use reload::Reloader;
+use routing::{get, post};
 
 /// The version of the collector, which all crates of the workspace share.
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -216,21 +218,21 @@ pub fn routes(api: Api, prefix: &str, pprof: Pprof) -> Router {
         .route("/api/v1/config/status", get(configuration::status))
         .route("/api/v1/explain", get(api::diagnosis::get))
         .route("/api/v1/forwarding", get(api::forwarding::list))
-        .route("/api/v1/plan/series", axum::routing::post(api::plan::series))
+        .route("/api/v1/plan/series", post(api::plan::series))
         .route("/api/v1/plan/state", get(api::plan::state))
         .route("/api/v1/problems", get(problems::list))
         .route("/api/v1/targets", get(targets::list))
         .route("/api/v1/dropped", get(dropped::list))
         .route("/api/v1/relabel/{*id}", get(playground::evaluate).post(playground::evaluate))
         .route("/api/v1/cluster/cardinality", get(cardinality::get_report))
-        .route("/api/v1/cluster/inventory", axum::routing::post(cardinality::inventory::post_inventory))
+        .route("/api/v1/cluster/inventory", post(cardinality::inventory::post_inventory))
         .route("/api/v1/cluster/log-sources", get(api::log_sources::list))
         .route("/api/v1/cluster/moves", get(moves::list))
         .route("/api/v1/cluster/nodes", get(nodes::list))
         .route("/api/v1/cluster/explain", get(explain::explain))
         .route("/api/v1/cluster/delivery", get(delivery::list))
         .route("/api/v1/cluster/dead-letters", get(dead_letters::list))
-        .route("/api/v1/cluster/dead-letters/replay", axum::routing::post(dead_letters::replay))
+        .route("/api/v1/cluster/dead-letters/replay", post(dead_letters::replay))
         .route("/api/v1/cluster/flows", get(flows::list))
         .route("/api/v1/cluster/overview", get(api::overview::get))
         .route("/api/v1/cluster/history", get(api::history::list))
@@ -392,12 +394,22 @@ fn query_error(error: QueryError) -> Response {
 }
 
 /// Responds with the result of `work` (see [`run_on_data_runtime`]), or with 500 if it panicked.
-async fn respond_on_data_runtime(
+fn respond_on_data_runtime(
     data: &tokio::runtime::Handle,
     work: impl Future<Output = Response> + Send + 'static,
-) -> Response {
-    match run_on_data_runtime(data, work).await {
-        Some(response) => response_memory::charge(memory::budget(), response).await,
-        None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+) -> BoxFuture<'_, Response> {
+    // All routes share this function, instead of each having an instance.
+    fn respond<'a>(
+        data: &'a tokio::runtime::Handle,
+        work: BoxFuture<'static, Response>,
+    ) -> BoxFuture<'a, Response> {
+        Box::pin(async move {
+            match run_on_data_runtime(data, work).await {
+                Some(response) => response_memory::charge(memory::budget(), response).await,
+                None => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+            }
+        })
     }
+
+    respond(data, Box::pin(work))
 }

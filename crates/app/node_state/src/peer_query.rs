@@ -2,13 +2,16 @@
 //! warnings.
 
 use std::fmt;
+use std::pin::pin;
 use std::time::Duration;
 
 use cluster::{Cluster, PeerCall, PeerError, RequestOf, ResponseOf};
 use futures_util::StreamExt as _;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
-use crate::NodeState;
+use crate::{NodeState, blocking};
 
 /// The number of concurrent requests. Each response may be megabytes in size.
 const MAX_CONCURRENT_REQUESTS: usize = 16;
@@ -80,7 +83,12 @@ where
     state.as_mut().cluster = None;
 
     cluster.calls().serve_blocking(&query.clone(), data, move |request| {
-        Ok(state.as_ref().data_runtime.block_on(query.respond(&state, &request))?)
+        let mut response = Err(String::new());
+        blocking::block_on(
+            &state.as_ref().data_runtime,
+            pin!(async { response = query.respond(&state, &request).await }),
+        );
+        Ok(response?)
     });
 }
 
@@ -111,25 +119,29 @@ pub async fn ask_others<C: PeerCall>(
     request: &RequestOf<C>,
     subject: &str,
 ) -> Responses<C> {
-    let (mut responses, mut missing) = (Vec::new(), Vec::new());
-    let Some(cluster) = &this_node.cluster else { return (responses, missing) };
+    let Some(cluster) = &this_node.cluster else { return Responses::<C>::default() };
     let deadline = Instant::now() + this_node.peer_timeout;
+    let results = Mutex::new(Responses::<C>::default());
 
-    let mut requests = Vec::new();
+    let mut requests: Vec<BoxFuture<'_, ()>> = Vec::new();
     for peer in cluster.peers().iter().filter(|peer| !peer.is_self) {
-        let node = peer.name.clone();
+        let (node, results) = (peer.name.clone(), &results);
         let response = with_timeout(cluster.calls().ask(call, &node, request), deadline);
-        requests.push(async move { (node, response.await) });
+        requests.push(Box::pin(async move {
+            match response.await {
+                Ok(response) => results.lock().0.push((node, response)),
+                Err(cause) => results.lock().1.push(MissingNode::new(&node, subject, cause)),
+            }
+        }));
     }
 
-    let mut results = futures_util::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS);
-    while let Some((node, result)) = results.next().await {
-        match result {
-            Ok(response) => responses.push((node, response)),
-            Err(cause) => missing.push(MissingNode::new(&node, subject, cause)),
-        }
-    }
-    (responses, missing)
+    run_concurrently(requests).await;
+    results.into_inner()
+}
+
+/// It is not generic, so that the scheduling of the requests is compiled once for all calls.
+fn run_concurrently(requests: Vec<BoxFuture<'_, ()>>) -> BoxFuture<'_, ()> {
+    Box::pin(futures_util::stream::iter(requests).buffer_unordered(MAX_CONCURRENT_REQUESTS).collect())
 }
 
 /// Queries another node, with the timeout for one node.

@@ -48,9 +48,10 @@ use axum::http::header::{
 };
 use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, get, post};
+use axum::routing::MethodRouter;
 
 use crate::access::{Caller, request_host};
+use crate::routing::{get, post};
 use crate::{Api, respond_on_data_runtime};
 pub(super) use overview::capitalize;
 pub(super) use page::format_duration;
