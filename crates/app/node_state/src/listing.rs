@@ -134,8 +134,7 @@ pub struct TargetRow {
     pub pool: String,
     /// The key, in hexadecimal.
     pub key: String,
-    /// Empty from a node of release 1.3.0.
-    #[serde(default)]
+    /// The [`target_id`].
     pub id: String,
     /// The URL of its scrapes.
     pub url: String,

@@ -151,14 +151,11 @@ pub(crate) async fn status(State(api): State<Api>) -> Response {
     Json(success(json!(status), Vec::new())).into_response()
 }
 
-/// Returns the members of a cluster with comparable configuration hashes. These include the modules, unless a
-/// node publishes no such hash.
+/// Returns the members of a cluster, with configuration hashes that include the modules.
 pub(crate) fn comparable_peers(cluster: &cluster::Cluster) -> Vec<cluster::Peer> {
     let mut peers = cluster.peers().to_vec();
-    if peers.iter().all(|peer| peer.config_hash.is_empty() || !peer.full_config_hash.is_empty()) {
-        for peer in &mut peers {
-            peer.config_hash.clone_from(&peer.full_config_hash);
-        }
+    for peer in &mut peers {
+        peer.config_hash.clone_from(&peer.full_config_hash);
     }
     peers
 }

@@ -313,7 +313,6 @@ mod tests {
         let target = |url: &str, shard: &str, health: &str| json!({ "scrapeUrl": url, "labels": { "shard": shard }, "health": health, "lastError": health, "samples": 7 });
         let owner = json!({ "node": "n1", "targets": [target("http://a", "1", "up"), target("http://a", "2", "down")] });
         let owner: View = serde_json::from_value(owner).unwrap();
-        let older_owner: View = serde_json::from_value(json!({ "node": "old" })).unwrap();
         let explained = |url: &str, shard: &str, owners: &[&View]| {
             let mut explained = target(url, shard, "unknown");
             copy_owner_status(&mut explained, owners);
@@ -322,6 +321,5 @@ mod tests {
         assert_eq!(explained("http://a", "2", &[&owner]), "down");
         assert_eq!(explained("http://a", "3", &[&owner]), "up", "the owner has different labels for it");
         assert_eq!(explained("http://b", "1", &[&owner]), "unknown");
-        assert_eq!(explained("http://a", "1", &[&older_owner]), "unknown");
     }
 }

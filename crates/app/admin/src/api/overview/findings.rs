@@ -91,13 +91,8 @@ fn split_by_reason(problem: &Problem) -> Vec<Problem> {
         error: cause.error.clone(),
         advice: cause.advice.clone(),
         causes: vec![cause.clone()],
-        // A node of release 1.3.0 reports these only for the whole job.
-        nodes: if cause.nodes.is_empty() {
-            problem.nodes.clone()
-        } else {
-            cause.nodes.iter().cloned().collect()
-        },
-        since_ms: cause.since_ms.or(problem.since_ms),
+        nodes: cause.nodes.iter().cloned().collect(),
+        since_ms: cause.since_ms,
         ..problem.clone()
     };
     problem.causes.iter().map(with_reason).collect()

@@ -20,8 +20,8 @@ fn titles(findings: &[Finding]) -> Vec<&str> {
 
 #[test]
 fn target_that_fails_in_three_jobs_is_one_finding() {
-    let forbidden = json!({ "targets": 1, "error": "403", "names": ["node-7"] });
-    let refused = json!({ "targets": 5, "error": "refused", "names": ["a", "b", "c"] });
+    let forbidden = json!({ "targets": 1, "error": "403", "names": ["node-7"], "nodes": ["a"] });
+    let refused = json!({ "targets": 5, "error": "refused", "names": ["a", "b", "c"], "nodes": ["a"] });
 
     let findings = findings::by_cause(&[
         problem("kubelet", &json!({ "down": [1, 10], "causes": [forbidden] })),
