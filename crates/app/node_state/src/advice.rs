@@ -1,6 +1,7 @@
 //! Remedies for common errors, which the UI and `/api/v1/problems` display next to the error.
 
 use component::ErrorKind;
+use delivery::MISSING_TENANT_RESPONSE;
 use scrape::FailureKind;
 
 /// The advice for a lack of memory.
@@ -37,12 +38,6 @@ pub const DEAD_LETTERS: &str = "Fix the cause that the backend names, then run c
 pub const RETRIED_LETTERS: &str = "They are retried for an hour. Check the backend's log for the cause, \
     and after that time run collector queue replay.";
 
-/// The remedy that writers append to every status 401.
-const CREDENTIALS_HINT: &str = ": check the endpoint's credentials";
-
-/// The response of Mimir, Loki, Tempo and Pyroscope to a request without a tenant. Its status is 401.
-const MISSING_TENANT_RESPONSE: &str = "no org id";
-
 /// Returns the advice for an error whose message may quote a server's response.
 pub fn for_error(kind: ErrorKind, message: &str) -> Option<&'static str> {
     if message.contains(MISSING_TENANT_RESPONSE) {
@@ -53,15 +48,6 @@ pub fn for_error(kind: ErrorKind, message: &str) -> Option<&'static str> {
     }
 
     for_kind(kind)
-}
-
-/// Removes a writer's general remedy from an error for which [`for_error`] has another one.
-pub fn without_conflicting_hint(error: &str) -> String {
-    if error.contains(MISSING_TENANT_RESPONSE) {
-        error.replace(CREDENTIALS_HINT, "")
-    } else {
-        error.to_owned()
-    }
 }
 
 /// Returns the advice for a scrape failure.
@@ -152,10 +138,6 @@ mod tests {
 
         assert!(for_error(kind, "status 401: no org id").unwrap().contains("X-Scope-OrgID"));
         assert_eq!(for_error(kind, "status 401: invalid token"), for_kind(kind));
-        assert_eq!(
-            without_conflicting_hint("no org id (the lines are kept: check the endpoint's credentials)"),
-            "no org id (the lines are kept)"
-        );
     }
 
     #[test]

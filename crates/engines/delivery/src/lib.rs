@@ -62,7 +62,7 @@ pub use protocol::{BuiltRequest, Protocol, StreamId};
 pub use queue::{EnqueueError, HeldPushes, Release, TenantBound};
 pub use records::Records;
 pub use rejected_share::HeavyRejection;
-pub use response::{Meaning, Outcome, RejectedRows, Response, wording};
+pub use response::{MISSING_TENANT_RESPONSE, Meaning, Outcome, RejectedRows, Response, wording};
 pub use retry::retry_after;
 pub use spool::{Cause, Inspection, Log, Losses, Problem, inspect, is_in_use, rows_on_disk};
 pub use status::{Failure, LogRateLimiter, Status};

@@ -134,7 +134,10 @@ pub fn parse(response: &Response) -> delivery::Response {
         parsed.error_kind = ErrorKind::RemoteWriteDisabled;
     }
 
-    parsed.remark = advice(&parsed).map(Into::into);
+    parsed.remark = match parsed.status {
+        401 | 403 => Some(parsed.denial_remark("samples").into()),
+        _ => advice(&parsed).map(Into::into),
+    };
     parsed
 }
 
@@ -143,7 +146,6 @@ fn advice(response: &delivery::Response) -> Option<&'static str> {
 
     Some(match response.status {
         300..=399 => "the redirect cannot be followed with a request body: set `url` to the redirect target",
-        401 | 403 => "the samples are kept: check the endpoint's credentials",
         404 if response.error_kind == ErrorKind::RemoteWriteDisabled => {
             "the samples are kept: restart Prometheus with this flag"
         }
@@ -341,10 +343,11 @@ mod tests {
             describe(&Ok(Response { status, body_excerpt: text.into(), ..Response::default() }))
         };
         assert_eq!(describe_status(400, "out of order sample\n"), "status 400: out of order sample");
-        assert!(
-            describe_status(401, "no org id")
-                .starts_with("status 401: no org id (the samples are kept: check the endpoint's credentials")
+        assert_eq!(
+            describe_status(401, "invalid token"),
+            "status 401: invalid token (the samples are kept: check the endpoint's credentials)"
         );
+        assert_eq!(describe_status(401, "no org id"), "status 401: no org id (the samples are kept)");
         assert!(describe_status(502, "<html>Bad Gateway").ends_with("will be retried)"));
         assert!(describe_status(404, "404 page not found").contains("check `url`"));
         let disabled = "remote write receiver needs to be enabled with --web.enable-remote-write-receiver\n";

@@ -92,7 +92,7 @@ impl HttpResponse {
             300..=399 => Some(format!(
                 "the redirect cannot be followed with a body of {rows}: set `url` to the redirect target"
             )),
-            401 | 403 => Some(format!("the {rows} are kept: check the endpoint's credentials")),
+            401 | 403 => Some(response.denial_remark(rows)),
             404 | 405 | 410 => Some(format!("the {rows} are kept: check `url`, {url}")),
             500..=599 if response.outcome == Outcome::Failed => {
                 Some(format!("the {rows} are kept and will be retried"))

@@ -20,6 +20,9 @@ pub(crate) use quotes::without_data;
 pub use texts::Meaning;
 pub use wording::wording;
 
+/// The response of Mimir, Loki, Tempo and Pyroscope to a request without a tenant. Its status is 401.
+pub const MISSING_TENANT_RESPONSE: &str = "no org id";
+
 /// The result of one attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
@@ -145,6 +148,16 @@ impl Response {
         match &self.remark {
             Some(remark) => self.error_kind.error(format!("{} ({remark})", self.message)),
             None => self.error_kind.error(&self.message),
+        }
+    }
+
+    /// Returns the remark for status 401 or 403. `rows` names the data, such as `lines`.
+    #[must_use]
+    pub fn denial_remark(&self, rows: &str) -> String {
+        if self.message.contains(MISSING_TENANT_RESPONSE) {
+            format!("the {rows} are kept")
+        } else {
+            format!("the {rows} are kept: check the endpoint's credentials")
         }
     }
 

@@ -62,8 +62,7 @@ pub(crate) fn local_problems(api: &Api) -> Vec<Problem> {
             _ => continue,
         };
 
-        let error = advice::without_conflicting_hint(message);
-        let base = problem(api, state, Some(id.clone()), what, error, Some(health.since));
+        let base = problem(api, state, Some(id.clone()), what, message.clone(), Some(health.since));
         problems.push(Problem {
             kind,
             advice: advice::for_error(health.error_kind, message).map(str::to_owned),
@@ -107,8 +106,8 @@ fn endpoint_problems<'a>(
         };
 
         let host = endpoint_host(&report.url);
-        let text = advice::without_conflicting_hint(&error.message);
-        let text = if text.contains(host) { text } else { format!("{host}: {text}") };
+        let text = &error.message;
+        let text = if text.contains(host) { text.clone() } else { format!("{host}: {text}") };
         problems.push(Problem {
             kind,
             receivers: BTreeSet::from([host.to_owned()]),
