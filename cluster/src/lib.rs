@@ -171,7 +171,8 @@ use sharding::{placement, quorum};
 
 pub use auth::{Key, KeyError, KeyId, KeyIds, MAX_KEY_BYTES, MAX_KEYS, MIN_KEY_BYTES};
 pub use call::{
-    Body, Json, Malformed, PeerCall, PeerError, Rejection, RejectionKind, RequestOf, ResponseOf, UPGRADE_STEP,
+    Body, CallRejection, Json, Malformed, PeerCall, PeerError, RejectionKind, RequestOf, ResponseOf,
+    UPGRADE_STEP,
 };
 pub use claims::{
     ClaimEvent, Claims, HANDOVER_TIMEOUT, Handover, KeyKind, Lease, StartEvent, StopCause, StopEvent,

@@ -22,7 +22,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use component::Services;
 use component::exporter::SelfMetrics;
-use lifecycle::{Admission, Shutdown, aggregates};
+use lifecycle::{JoinGate, Shutdown, aggregates};
 use platform::fs::DirBuilderExt as _;
 use runtime::{Controller, LoadError, Source};
 use scrape::TargetRegistry;
@@ -303,7 +303,7 @@ impl App {
         publish_hashes(cluster, &loads.borrow_and_update());
 
         let phase = phase.clone();
-        Admission {
+        JoinGate {
             controller: controller.clone(),
             cluster: cluster.clone(),
             on_waiting: Arc::new(move |reason| phase.set_waiting(reason)),

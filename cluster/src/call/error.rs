@@ -1,4 +1,4 @@
-//! The errors of peer calls: [`Rejection`] for the handler, and [`PeerError`] for the requester.
+//! The errors of peer calls: [`CallRejection`] for the handler, and [`PeerError`] for the requester.
 
 use std::fmt::Display;
 
@@ -32,7 +32,7 @@ pub enum PeerError {
     Busy,
     /// The peer returned an error.
     #[error("the cluster node returned an error: {0}")]
-    Rejected(Rejection),
+    Rejected(CallRejection),
     /// The response could not be decoded, or the request could not be encoded.
     #[error(transparent)]
     Malformed(#[from] Malformed),
@@ -68,7 +68,7 @@ impl Malformed {
 /// [`RejectionKind::Other`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Rejection {
+pub struct CallRejection {
     pub(crate) kind: RejectionKind,
     pub(crate) message: String,
 }
@@ -86,7 +86,7 @@ pub enum RejectionKind {
     Other,
 }
 
-impl Rejection {
+impl CallRejection {
     /// The rejection of a component that does not use clustering.
     #[must_use]
     pub fn not_clustered() -> Self {
@@ -115,19 +115,19 @@ impl Rejection {
     }
 }
 
-impl From<String> for Rejection {
+impl From<String> for CallRejection {
     fn from(message: String) -> Self {
         Self { kind: RejectionKind::Other, message }
     }
 }
 
-impl From<&str> for Rejection {
+impl From<&str> for CallRejection {
     fn from(message: &str) -> Self {
         message.to_owned().into()
     }
 }
 
-impl From<Malformed> for Rejection {
+impl From<Malformed> for CallRejection {
     fn from(Malformed(message): Malformed) -> Self {
         message.into()
     }

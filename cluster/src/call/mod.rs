@@ -8,7 +8,7 @@ mod kinds;
 mod tests;
 
 pub use body::{Body, Json};
-pub use error::{Malformed, PeerError, Rejection, RejectionKind, UPGRADE_STEP};
+pub use error::{CallRejection, Malformed, PeerError, RejectionKind, UPGRADE_STEP};
 
 /// A kind of request between nodes. Add a new kind to `kinds.rs` and to `docs/development/formats.md`.
 ///

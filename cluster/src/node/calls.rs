@@ -9,7 +9,7 @@ use tokio::{runtime::Handle, task::JoinHandle};
 
 use super::status::Status;
 use crate::{
-    call::{Body, Malformed, PeerCall, PeerError, Rejection, RequestOf, ResponseOf, scoped_kind},
+    call::{Body, CallRejection, Malformed, PeerCall, PeerError, RequestOf, ResponseOf, scoped_kind},
     ownership::Name,
     transport::{frame::MAX_BODY_BYTES, stream::Transport},
 };
@@ -30,7 +30,7 @@ impl PeerCalls {
     where
         C: PeerCall,
         H: Fn(RequestOf<C>) -> F + Send + Sync + 'static,
-        F: Future<Output = Result<ResponseOf<C>, Rejection>> + Send + 'static,
+        F: Future<Output = Result<ResponseOf<C>, CallRejection>> + Send + 'static,
     {
         let handler = Arc::new(handler);
         self.transport
@@ -43,7 +43,7 @@ impl PeerCalls {
     where
         C: PeerCall,
         H: Fn(RequestOf<C>) -> F + Send + Sync + 'static,
-        F: Future<Output = Result<ResponseOf<C>, Rejection>> + Send + 'static,
+        F: Future<Output = Result<ResponseOf<C>, CallRejection>> + Send + 'static,
     {
         let handler = Arc::new(handler);
         let runtime = runtime.clone();
@@ -57,7 +57,7 @@ impl PeerCalls {
     pub fn serve_blocking<C, H>(&self, call: &C, runtime: &Handle, handler: H)
     where
         C: PeerCall,
-        H: Fn(RequestOf<C>) -> Result<ResponseOf<C>, Rejection> + Send + Sync + 'static,
+        H: Fn(RequestOf<C>) -> Result<ResponseOf<C>, CallRejection> + Send + Sync + 'static,
     {
         let handler = Arc::new(handler);
         let runtime = runtime.clone();
@@ -147,11 +147,11 @@ impl PeerCalls {
     }
 }
 
-async fn respond<C, H, F>(handler: Arc<H>, body: Bytes) -> Result<Bytes, Rejection>
+async fn respond<C, H, F>(handler: Arc<H>, body: Bytes) -> Result<Bytes, CallRejection>
 where
     C: PeerCall,
     H: Fn(RequestOf<C>) -> F,
-    F: Future<Output = Result<ResponseOf<C>, Rejection>>,
+    F: Future<Output = Result<ResponseOf<C>, CallRejection>>,
 {
     let request = C::Request::decode(body)?;
     let response = handler(request).await?;
@@ -159,7 +159,7 @@ where
 }
 
 /// Waits for a handler that runs on another runtime.
-async fn join_handler(task: JoinHandle<Result<Bytes, Rejection>>) -> Result<Bytes, Rejection> {
+async fn join_handler(task: JoinHandle<Result<Bytes, CallRejection>>) -> Result<Bytes, CallRejection> {
     task.await.unwrap_or_else(|error| {
         Err(if error.is_cancelled() { "the node is shutting down" } else { "the request failed" }.into())
     })

@@ -21,7 +21,7 @@ use super::{
     frame::MAX_BODY_BYTES,
     wire::{Response, sanitize},
 };
-use crate::call::{PeerError, Rejection};
+use crate::call::{CallRejection, PeerError};
 
 /// The timeout for a response, on both the requesting and the handling side.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -99,7 +99,7 @@ impl Drop for PendingRequest {
     }
 }
 
-type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, Rejection>> + Send>>;
+type HandlerFuture = Pin<Box<dyn Future<Output = Result<Bytes, CallRejection>> + Send>>;
 type Handler = Arc<dyn Fn(Bytes) -> HandlerFuture + Send + Sync>;
 
 /// The handlers by request kind. Clones share the table.
@@ -113,7 +113,7 @@ impl Handlers {
     pub(crate) fn set<H, F>(&self, kind: &str, handler: H)
     where
         H: Fn(Bytes) -> F + Send + Sync + 'static,
-        F: Future<Output = Result<Bytes, Rejection>> + Send + 'static,
+        F: Future<Output = Result<Bytes, CallRejection>> + Send + 'static,
     {
         let handler: Handler = Arc::new(move |body| Box::pin(handler(body)));
         self.table.rcu(|table| {
@@ -124,9 +124,9 @@ impl Handlers {
     }
 
     /// Handles a request.
-    pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, Rejection> {
+    pub(crate) async fn handle(&self, kind: &str, body: Bytes) -> Result<Bytes, CallRejection> {
         let handler = self.table.load().get(kind).cloned();
-        let handler = handler.ok_or_else(|| Rejection::no_handler(&sanitize(kind)))?;
+        let handler = handler.ok_or_else(|| CallRejection::no_handler(&sanitize(kind)))?;
         let result =
             timeout(REQUEST_TIMEOUT, handler(body)).await.map_err(|_| PeerError::TimedOut.to_string())??;
         match result.len() {
@@ -211,17 +211,17 @@ mod tests {
             (Some(99), RejectionKind::Other),
         ] {
             let result = Response { error_code: code, ..response(1, message) }.into_result();
-            assert_eq!(result, Err(Rejection { kind, message: message.into() }), "{code:?}");
+            assert_eq!(result, Err(CallRejection { kind, message: message.into() }), "{code:?}");
         }
     }
 
     #[test]
     fn rejections_carry_their_code() {
         for (rejection, code) in [
-            (Rejection::from("not now"), 0),
-            (Rejection::no_handler("x"), 1),
-            (Rejection::not_clustered(), 2),
-            (Rejection::unsupported(), 3),
+            (CallRejection::from("not now"), 0),
+            (CallRejection::no_handler("x"), 1),
+            (CallRejection::not_clustered(), 2),
+            (CallRejection::unsupported(), 3),
         ] {
             assert_eq!(Response::new(1, Err(rejection)).error_code, Some(code));
         }

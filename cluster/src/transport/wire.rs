@@ -10,7 +10,7 @@ use prost::{
 };
 
 use crate::auth::{KeyId, KeyIds};
-use crate::call::{Rejection, RejectionKind};
+use crate::call::{CallRejection, RejectionKind};
 use crate::membership::{
     Backlogs, Identity, MAX_NAME_BYTES, Phase, QueueId, Record, Side, State, table::MAX_NODES,
 };
@@ -293,8 +293,8 @@ pub(crate) enum ErrorCode {
 }
 
 impl Response {
-    pub(crate) fn new(id: u64, result: Result<Bytes, Rejection>) -> Self {
-        let Rejection { kind, message } = match result {
+    pub(crate) fn new(id: u64, result: Result<Bytes, CallRejection>) -> Self {
+        let CallRejection { kind, message } = match result {
             Ok(body) => return Self { id, body, ..Self::default() },
             Err(rejection) => rejection,
         };
@@ -308,7 +308,7 @@ impl Response {
         Self { id, error: message, body: Bytes::new(), error_code: Some(code.into()) }
     }
 
-    pub(crate) fn into_result(self) -> Result<Bytes, Rejection> {
+    pub(crate) fn into_result(self) -> Result<Bytes, CallRejection> {
         let message = sanitize(&self.error);
         let kind = match self.error_code.map(ErrorCode::try_from) {
             None if self.error.is_empty() => return Ok(self.body),
@@ -317,7 +317,7 @@ impl Response {
             Some(Ok(ErrorCode::Unsupported)) => RejectionKind::Unsupported,
             None | Some(Ok(ErrorCode::Other) | Err(_)) => RejectionKind::Other,
         };
-        Err(Rejection { kind, message })
+        Err(CallRejection { kind, message })
     }
 }
 

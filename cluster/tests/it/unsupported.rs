@@ -3,7 +3,7 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use cluster::{PeerCall, Rejection, RejectionKind, memory::Network};
+use cluster::{CallRejection, PeerCall, RejectionKind, memory::Network};
 use parking_lot::Mutex;
 use tracing::{Level, subscriber::DefaultGuard};
 
@@ -66,7 +66,7 @@ async fn warnings_after(
     nodes[1]
         .cluster
         .calls()
-        .serve(&call!("otelcol.forward newer"), |()| async { Err(Rejection::unsupported()) });
+        .serve(&call!("otelcol.forward newer"), |()| async { Err(CallRejection::unsupported()) });
 
     for _ in 0..5 {
         tokio::time::sleep(Duration::from_secs(10)).await;

@@ -259,7 +259,7 @@ async fn start_writer(queue: &DiskQueue, config: String, storage: &Path) -> Resu
 
 impl Progress {
     /// Reads the state of the writer, which keeps its `account` after it has stopped.
-    fn observe(&mut self, controller: &Controller, account: &self_metrics::Account) {
+    fn observe(&mut self, controller: &Controller, account: &self_metrics::ItemTotals) {
         let endpoints = controller.endpoints();
         if let Some(error) = endpoints.iter().find_map(|(_, report)| {
             report

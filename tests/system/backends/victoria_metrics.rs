@@ -6,7 +6,7 @@ use harness::backends::{DELIVERY_TIMEOUT, installation_options};
 use harness::{Prometheus, free_port, get, sleep_secs};
 use prost::Message as _;
 use proto::prometheus::{Label, Sample, TimeSeries, WriteRequest};
-use rig::reference::{Installation, Ledger, Manifest, Protocol, Report};
+use rig::reference::{ArrivalLog, Installation, Manifest, Protocol, Report};
 use serde::Deserialize;
 
 /// A line of `/api/v1/export`. The value of a staleness marker is null.
@@ -43,7 +43,7 @@ async fn report(address: &str, manifest: &Manifest) -> Report {
         metadata: Vec::new(),
     };
 
-    let ledger = Ledger::default();
+    let ledger = ArrivalLog::default();
     ledger.accept(Protocol::RemoteWrite, &request.encode_to_vec()).unwrap();
     ledger.report(manifest)
 }

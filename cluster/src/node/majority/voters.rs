@@ -41,7 +41,7 @@ pub(super) enum Count {
 
 /// Whether a majority has accepted a voter.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Admission {
+enum VoterStatus {
     /// The peer appeared at this time. Other nodes may or may not count it already.
     Pending(Instant),
     Admitted,
@@ -49,7 +49,7 @@ enum Admission {
 
 struct Voter {
     addr: SocketAddr,
-    admission: Admission,
+    admission: VoterStatus,
     /// The last sign of life, direct or indirect.
     heard_at: Instant,
     lost_at: Option<Instant>,
@@ -90,7 +90,7 @@ impl Voters {
                 voter.heard_at = heard_at;
                 voter.lost_at = if is_alive { None } else { voter.lost_at.or(Some(cx.now)) };
             } else if is_alive && self.0.len() < MAX_NODES {
-                let admission = Admission::Pending(cx.now);
+                let admission = VoterStatus::Pending(cx.now);
                 self.0.insert(
                     name.clone(),
                     Voter { addr, admission, heard_at, lost_at: None, was_listed: false },
@@ -127,8 +127,8 @@ impl Voters {
         self.0.retain(|_, voter| voter.lost_at.is_none() || heard_at < voter.heard_at + REMOVAL_DELAY);
 
         for voter in self.0.values_mut() {
-            if matches!(voter.admission, Admission::Pending(since) if heard_at >= since + ADMISSION_DELAY) {
-                voter.admission = Admission::Admitted;
+            if matches!(voter.admission, VoterStatus::Pending(since) if heard_at >= since + ADMISSION_DELAY) {
+                voter.admission = VoterStatus::Admitted;
             }
         }
     }
@@ -141,7 +141,7 @@ impl Voters {
 
         let all: Vec<_> = self.0.iter().collect();
         let admitted: Vec<_> =
-            self.0.iter().filter(|(_, voter)| voter.admission == Admission::Admitted).collect();
+            self.0.iter().filter(|(_, voter)| voter.admission == VoterStatus::Admitted).collect();
 
         // Peers stop counting a node as soon as it begins to leave.
         let me = (!has_departed(me)).then_some(&me.identity.name);

@@ -32,12 +32,12 @@ struct PendingPeer {
 
 /// The new peers that are being checked. Bounded by the limit on concurrent handshakes.
 #[derive(Default)]
-pub(super) struct Admission {
+pub(super) struct PendingPeers {
     waiting: HashMap<CheckId, PendingPeer>,
     last_check_id: CheckId,
 }
 
-impl Admission {
+impl PendingPeers {
     pub(super) fn on_hello(
         &mut self,
         cx: &mut Context,
@@ -211,7 +211,7 @@ mod tests {
             mode: Mode::Duplex,
         };
         let (sender, mut decision) = oneshot::channel();
-        let mut admission = Admission::default();
+        let mut admission = PendingPeers::default();
         admission.on_hello(cx, hello, sender, &quorum);
         if let Some(Action::Check { check_id, .. }) = cx.actions().pop() {
             admission.on_check_result(cx, CheckResult { check_id, newcomer, same_name_peer }, &quorum);

@@ -12,7 +12,7 @@ mod tests;
 
 use std::{collections::HashSet, net::SocketAddr};
 
-use admission::Admission;
+use admission::PendingPeers;
 use clock_skew::ClockSkew;
 use connections::Connections;
 use indirect_probe::IndirectProber;
@@ -38,7 +38,7 @@ use crate::{
 
 /// The parts that deal with other nodes.
 pub(super) struct Peers {
-    admission: Admission,
+    admission: PendingPeers,
     connections: Connections,
     prober: IndirectProber,
     log: MemberLog,
@@ -48,7 +48,7 @@ pub(super) struct Peers {
 impl Peers {
     pub(super) fn new(cx: &mut Context) -> Self {
         Self {
-            admission: Admission::default(),
+            admission: PendingPeers::default(),
             connections: Connections::default(),
             prober: IndirectProber::new(cx),
             log: MemberLog::new(cx.now),

@@ -90,7 +90,7 @@ impl DiscoveryStatus {
 
 /// Decides when a starting node takes part in its cluster.
 #[derive(Clone)]
-pub struct Admission {
+pub struct JoinGate {
     /// The components.
     pub controller: Controller,
     /// The node.
@@ -103,7 +103,7 @@ pub struct Admission {
     pub timeout: Duration,
 }
 
-impl Admission {
+impl JoinGate {
     /// Starts the search for the cluster, and admits the node in the background.
     pub fn start(self) {
         let admission = self.clone();

@@ -12,7 +12,7 @@ use component::Services;
 use prometheus_components::scrape::ClaimDirectory;
 pub use sink::BacklogWait;
 
-pub use admission::Admission;
+pub use admission::JoinGate;
 pub use shutdown::Shutdown;
 
 /// Adds the services that components need in a cluster.

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use attribution::Account;
+use attribution::CostOwner;
 
 use crate::{MAX_FRAMES, MAX_STACKS, Stack, platform};
 
@@ -75,7 +75,7 @@ struct Totals {
 }
 
 struct LiveSample {
-    account: Account,
+    account: CostOwner,
     /// The number of bytes that the sample represents in its account.
     bytes: u64,
     stack: Option<StackShare>,
@@ -160,7 +160,7 @@ fn sample(address: usize, size: usize) {
 fn insert(address: usize, size: f64) {
     let probability = |interval: u64| -(-size / interval as f64).exp_m1();
     let (sampled, traced) = (probability(SAMPLE_INTERVAL.load(Relaxed)), probability(HEAP_STACK_INTERVAL));
-    let account = Account::current();
+    let account = CostOwner::current();
     let stack = (STACKS_ENABLED.load(Relaxed) && random() * sampled <= traced).then(|| StackShare {
         totals: totals_of_current_stack(account),
         objects: (1.0 / traced).round() as u64,
@@ -184,7 +184,7 @@ fn insert(address: usize, size: f64) {
     FILTER[index].fetch_add(1, Relaxed);
 }
 
-fn totals_of_current_stack(account: Account) -> &'static Totals {
+fn totals_of_current_stack(account: CostOwner) -> &'static Totals {
     // The unwinder has its own lock, so it runs before this function takes another.
     let mut frames = [0; MAX_FRAMES];
     let depth = platform::backtrace(&mut frames);

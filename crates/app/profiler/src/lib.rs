@@ -1,5 +1,5 @@
 //! Samples the collector's own CPU time and allocations, and charges each sample to the current
-//! [`attribution::Account`]. Stack traces for profiles are optional.
+//! [`attribution::CostOwner`]. Stack traces for profiles are optional.
 //!
 //! `docs/development/design/memory.md#self-profiling` explains why sampling cannot crash or deadlock the
 //! process.
@@ -11,7 +11,7 @@ mod platform;
 
 use std::time::Duration;
 
-use attribution::Account;
+use attribution::CostOwner;
 
 pub use allocator::SamplingAllocator;
 pub use heap::{
@@ -32,7 +32,7 @@ const MAX_STACKS: usize = 8_192;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stack {
     /// The component that the thread was working for.
-    pub account: Account,
+    pub account: CostOwner,
     /// Code addresses, innermost first. Empty if the stack trace is unavailable.
     pub frames: Vec<u64>,
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use attribution::Account;
+use attribution::CostOwner;
 use profiler::{CpuProfileError, SamplingAllocator, Stack};
 
 #[global_allocator]
@@ -29,7 +29,7 @@ fn allocate_blocks(count: usize, size: usize) -> Vec<Vec<u8>> {
 fn memory_is_charged_to_the_allocating_account_until_any_thread_frees_it() {
     profiler::enable_heap_stacks();
     for (name, count, size) in [("small", 1 << 18, 1 << 10), ("large", 4, 64 << 20)] {
-        let account = Account::named(name);
+        let account = CostOwner::named(name);
         let blocks = account.scope(|| allocate_blocks(count, size));
         let live = account.usage().live_bytes;
         assert!((200 * MIB..330 * MIB).contains(&live), "{name}: {live}");
@@ -53,7 +53,7 @@ fn allocate_at_depth(depth: usize) -> Vec<Vec<u8>> {
 #[test]
 fn heap_stack_of_an_unregistered_thread_has_every_call() {
     profiler::enable_heap_stacks();
-    let account = Account::named("nested");
+    let account = CostOwner::named("nested");
     std::thread::spawn(move || account.scope(|| allocate_at_depth(9))).join().unwrap();
     let samples = profiler::heap_profile().into_iter().filter(|(stack, _)| stack.account == account);
     let (stack, _) = samples.max_by_key(|(_, sample)| sample.allocated_bytes).unwrap();
@@ -64,7 +64,7 @@ fn heap_stack_of_an_unregistered_thread_has_every_call() {
 
 #[test]
 fn reallocation_replaces_the_sample() {
-    let account = Account::named("growing");
+    let account = CostOwner::named("growing");
     let mut buffer = account.scope(|| black_box(Vec::<u8>::with_capacity(32 << 20)));
     account.scope(|| buffer.reserve_exact(64 << 20));
     assert_eq!(account.usage().live_bytes, 64 * MIB);
@@ -73,7 +73,7 @@ fn reallocation_replaces_the_sample() {
 #[test]
 fn symbolization_does_not_load_the_symbol_table() {
     let function: fn(usize, usize) -> Vec<Vec<u8>> = allocate_blocks;
-    let stack = Stack { account: Account::named("symbols"), frames: vec![function as usize as u64] };
+    let stack = Stack { account: CostOwner::named("symbols"), frames: vec![function as usize as u64] };
     for _ in 0..20 {
         assert!(stack.account.scope(|| calls(&stack, "allocate_blocks")));
     }
@@ -97,7 +97,7 @@ fn cpu_profile_has_stacks_while_threads_allocate_and_unwind() {
     assert_eq!(record(Duration::ZERO).unwrap_err(), CpuProfileError::NotSampling);
     profiler::enable_heap_stacks();
     profiler::start_cpu_sampling().unwrap();
-    let (account, is_done) = (Account::named("busy"), AtomicBool::new(false));
+    let (account, is_done) = (CostOwner::named("busy"), AtomicBool::new(false));
     let profile = std::thread::scope(|scope| {
         for _ in 0..2 {
             scope.spawn(|| {

@@ -1,6 +1,6 @@
 //! Tracks the component that a thread is working for, and each component's resource usage.
 //!
-//! Every thread has a current [`Account`]. Changing it is a store to a thread-local variable. The `profiler`
+//! Every thread has a current [`CostOwner`]. Changing it is a store to a thread-local variable. The `profiler`
 //! crate samples CPU time and allocations, and charges each sample to the current account. Code that runs for
 //! a component starts tasks with [`spawn`], [`spawn_blocking`] or [`inherit`], so that they keep its account.
 
@@ -19,7 +19,7 @@ pub use task::{Attributed, inherit, spawn, spawn_blocking};
 /// The maximum number of accounts. Accounts are never reused, because memory can outlive its component.
 const MAX_ACCOUNTS: usize = 16_384;
 
-static ACCOUNTS: Mutex<BTreeMap<Arc<str>, Account>> = Mutex::new(BTreeMap::new());
+static ACCOUNTS: Mutex<BTreeMap<Arc<str>, CostOwner>> = Mutex::new(BTreeMap::new());
 static NAMES: [OnceLock<Arc<str>>; MAX_ACCOUNTS] = [const { OnceLock::new() }; MAX_ACCOUNTS];
 static COUNTERS: [Counters; MAX_ACCOUNTS] = [const { Counters::new() }; MAX_ACCOUNTS];
 
@@ -57,16 +57,16 @@ pub struct Usage {
 
 /// The resource account of a component.
 ///
-/// [`Account::current`] and the `record_*` methods neither lock nor allocate, so they are safe to call in a
+/// [`CostOwner::current`] and the `record_*` methods neither lock nor allocate, so they are safe to call in a
 /// signal handler and in the allocator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Account(u16);
+pub struct CostOwner(u16);
 
-impl Account {
+impl CostOwner {
     /// The account for work that belongs to no component.
     pub const UNATTRIBUTED: Self = Self(0);
 
-    /// Returns the account of a component, creating it if necessary. Returns [`Account::UNATTRIBUTED`] if the
+    /// Returns the account of a component, creating it if necessary. Returns [`CostOwner::UNATTRIBUTED`] if the
     /// maximum number of accounts has been reached.
     pub fn named(id: &str) -> Self {
         let mut accounts = ACCOUNTS.lock();
@@ -96,7 +96,7 @@ impl Account {
         Self(CURRENT.with(|current| current.load(Relaxed)))
     }
 
-    /// Returns the component's ID, or `None` for [`Account::UNATTRIBUTED`].
+    /// Returns the component's ID, or `None` for [`CostOwner::UNATTRIBUTED`].
     pub fn name(self) -> Option<&'static str> {
         NAMES[usize::from(self.0)].get().map(|name| &**name)
     }
@@ -135,7 +135,7 @@ impl Account {
         self.counters().allocated_bytes.fetch_add(bytes, Relaxed);
     }
 
-    /// Records that memory passed to [`Account::record_allocation`] has been freed.
+    /// Records that memory passed to [`CostOwner::record_allocation`] has been freed.
     pub fn record_free(self, bytes: u64) {
         self.counters().live_bytes.fetch_sub(bytes, Relaxed);
     }
@@ -151,7 +151,7 @@ impl Account {
 }
 
 /// Restores an account on drop, including during a panic.
-struct Restore(Account);
+struct Restore(CostOwner);
 
 impl Drop for Restore {
     #[inline]
@@ -166,21 +166,21 @@ mod tests {
 
     #[test]
     fn scopes_nest_and_end_on_panic() {
-        let (outer, inner) = (Account::named("outer"), Account::named("inner"));
+        let (outer, inner) = (CostOwner::named("outer"), CostOwner::named("inner"));
         outer.scope(|| {
-            assert_eq!(inner.scope(Account::current), inner);
+            assert_eq!(inner.scope(CostOwner::current), inner);
             assert!(std::panic::catch_unwind(|| inner.scope::<()>(|| panic!("expected"))).is_err());
-            assert_eq!(Account::current(), outer);
+            assert_eq!(CostOwner::current(), outer);
         });
-        assert_eq!(Account::current(), Account::UNATTRIBUTED);
+        assert_eq!(CostOwner::current(), CostOwner::UNATTRIBUTED);
     }
 
     #[test]
     fn account_is_identified_by_component_id() {
-        assert_eq!(Account::find("a"), None);
-        let account = Account::named("a");
-        assert_eq!((Account::named("a"), Account::find("a")), (account, Some(account)));
-        assert_eq!((account.name(), Account::UNATTRIBUTED.name()), (Some("a"), None));
+        assert_eq!(CostOwner::find("a"), None);
+        let account = CostOwner::named("a");
+        assert_eq!((CostOwner::named("a"), CostOwner::find("a")), (account, Some(account)));
+        assert_eq!((account.name(), CostOwner::UNATTRIBUTED.name()), (Some("a"), None));
         account.record_allocation(10);
         account.record_free(4);
         account.record_cpu(7);

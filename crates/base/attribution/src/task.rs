@@ -5,20 +5,20 @@ use std::task::{Context, Poll};
 
 use tokio::task::JoinHandle;
 
-use crate::Account;
+use crate::CostOwner;
 
 pin_project_lite::pin_project! {
     /// A future whose work is charged to an account.
     #[must_use = "futures do nothing unless they are polled"]
     pub struct Attributed<F> {
-        account: Account,
+        account: CostOwner,
         #[pin]
         future: F,
     }
 }
 
 impl<F> Attributed<F> {
-    pub(crate) fn new(account: Account, future: F) -> Self {
+    pub(crate) fn new(account: CostOwner, future: F) -> Self {
         Self { account, future }
     }
 }
@@ -35,7 +35,7 @@ impl<F: Future> Future for Attributed<F> {
 
 /// Attaches the current account to a future, for use with a `JoinSet` or a runtime handle.
 pub fn inherit<F: Future>(future: F) -> Attributed<F> {
-    Account::current().attach(future)
+    CostOwner::current().attach(future)
 }
 
 /// Like `tokio::spawn`, but the task keeps the current account.
@@ -68,7 +68,7 @@ where
 
 #[track_caller]
 fn spawn_blocking_boxed<T: Send + 'static>(work: Box<dyn FnOnce() -> T + Send>) -> JoinHandle<T> {
-    let account = Account::current();
+    let account = CostOwner::current();
     tokio::task::spawn_blocking(move || account.scope(work))
 }
 
@@ -78,12 +78,12 @@ mod tests {
 
     #[tokio::test]
     async fn tasks_inherit_the_account_and_release_it_between_polls() {
-        let account = Account::named("parent");
+        let account = CostOwner::named("parent");
         let parent = tokio::spawn(account.attach(async {
-            let unrelated = tokio::spawn(async { Account::current() }).await.unwrap();
-            let child = spawn(async { spawn_blocking(Account::current).await.unwrap() });
+            let unrelated = tokio::spawn(async { CostOwner::current() }).await.unwrap();
+            let child = spawn(async { spawn_blocking(CostOwner::current).await.unwrap() });
             (unrelated, child.await.unwrap())
         }));
-        assert_eq!(parent.await.unwrap(), (Account::UNATTRIBUTED, account));
+        assert_eq!(parent.await.unwrap(), (CostOwner::UNATTRIBUTED, account));
     }
 }

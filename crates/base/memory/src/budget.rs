@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, AtomicUsize};
 
 use parking_lot::Mutex;
 
-use crate::claims::Ledger;
+use crate::claims::BudgetClaims;
 use crate::restrictions::Restrictions;
 use crate::{ChargeKind, Exhausted, Pressure};
 
@@ -39,7 +39,7 @@ pub struct Budget {
     pub(crate) charges: [AtomicUsize; ChargeKind::COUNT],
     pressure: AtomicU8,
     pub(crate) rejections: AtomicU64,
-    pub(crate) claims: Mutex<Ledger>,
+    pub(crate) claims: Mutex<BudgetClaims>,
     pub(crate) restrictions: Mutex<Restrictions>,
 }
 
@@ -54,7 +54,7 @@ impl Budget {
             charges: [const { AtomicUsize::new(0) }; ChargeKind::COUNT],
             pressure: AtomicU8::new(Pressure::Normal as u8),
             rejections: AtomicU64::new(0),
-            claims: Mutex::new(Ledger::new()),
+            claims: Mutex::new(BudgetClaims::new()),
             restrictions: Mutex::new(Restrictions::new()),
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
-use attribution::Account;
+use attribution::CostOwner;
 
 use crate::{Budget, ChargeKind, Pressure};
 
@@ -51,8 +51,8 @@ struct Report {
 #[derive(Debug)]
 pub(crate) struct Restrictions {
     /// How much each source had allocated when it first wanted input in this round.
-    allocated_before: BTreeMap<Account, u64>,
-    reports: BTreeMap<Account, Report>,
+    allocated_before: BTreeMap<CostOwner, u64>,
+    reports: BTreeMap<CostOwner, Report>,
 }
 
 impl Restrictions {
@@ -74,7 +74,7 @@ impl Budget {
             return true;
         }
 
-        let source = Account::current();
+        let source = CostOwner::current();
         let allocated = source.usage().allocated_bytes;
         let before = *self.restrictions.lock().allocated_before.entry(source).or_insert(allocated);
 
@@ -88,7 +88,7 @@ impl Budget {
 
     /// Records that a lack of memory affects the current component.
     pub fn restrict(&self, restriction: Restriction) {
-        let component = Account::current();
+        let component = CostOwner::current();
         let reports = &mut self.restrictions.lock().reports;
 
         let since = reports.get(&component).map_or_else(SystemTime::now, |report| report.since);
@@ -97,7 +97,7 @@ impl Budget {
 
     /// Returns what has lately been done to a component, and since when.
     pub fn restriction_of(&self, component: &str) -> Option<(Restriction, SystemTime)> {
-        let component = Account::find(component)?;
+        let component = CostOwner::find(component)?;
         self.restrictions.lock().reports.get(&component).map(|report| (report.restriction, report.since))
     }
 
@@ -112,7 +112,7 @@ impl Budget {
             self.charged(ChargeKind::SocketBuffers).saturating_sub(self.excess_socket_buffers());
         let kernel = ((self.charged(ChargeKind::Kernel) + socket_buffers) as u64, "sockets and queue files");
         let component =
-            Account::largest().and_then(|account| Some((account.usage().live_bytes, account.name()?)));
+            CostOwner::largest().and_then(|account| Some((account.usage().live_bytes, account.name()?)));
         let (held, holder) = component.unwrap_or(kernel).max(kernel);
 
         let usage = format!(
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn backpressure_pauses_and_reports_only_the_source_that_exceeds_its_floor() {
         static BUDGET: Budget = Budget::new(100 << 20);
-        let [busy, quiet] = ["source.busy", "source.quiet"].map(Account::named);
+        let [busy, quiet] = ["source.busy", "source.quiet"].map(CostOwner::named);
         let admitted = || [busy, quiet].map(|source| source.scope(|| BUDGET.admits_input()));
 
         BUDGET.observe(85 << 20);

@@ -44,6 +44,6 @@ pub use labels::{Labels, LabelsBuilder, LabelsList, LazyLabels, ListCache};
 pub use layout::{DuplicateRows, Layout, LayoutBuilder, RowFinder};
 pub use match_operator::MatchOperator;
 pub use metadata::{Metadata, MetricType};
-pub use receipt::{Receipt, Rejection, SharedReceipts};
+pub use receipt::{DropCause, Receipt, SharedReceipts};
 pub use throttle::{PauseGuard, Throttle};
 pub use truncated::Truncated;

@@ -17,7 +17,7 @@ pub struct Receipt(Option<Arc<ReceiptState>>);
 
 /// Why data was dropped, for a sender that waits for the result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rejection {
+pub struct DropCause {
     /// The HTTP status of the receiver's response, or zero if no response arrived.
     pub status: u16,
     /// The cause, without secrets.
@@ -26,7 +26,7 @@ pub struct Rejection {
     pub is_overflow: bool,
 }
 
-impl Rejection {
+impl DropCause {
     /// A component or a receiver has rejected the data itself.
     pub fn new(status: u16, message: impl Into<Arc<str>>) -> Self {
         Self { status, message: message.into(), is_overflow: false }
@@ -39,7 +39,7 @@ impl Rejection {
 }
 
 /// Called with whether all clones were acknowledged, and with the first rejection.
-type CompletionCallback = Box<dyn FnOnce(bool, Option<Rejection>) + Send + Sync>;
+type CompletionCallback = Box<dyn FnOnce(bool, Option<DropCause>) + Send + Sync>;
 
 impl Receipt {
     /// Creates a receipt that calls `done` once, when the last clone is gone. The argument is true if all
@@ -51,7 +51,7 @@ impl Receipt {
 
     /// Like [`Receipt::new`], for a source whose sender waits for the result. Such data passes batching without
     /// delay, and queues write it to disk at once.
-    pub fn awaited(done: impl FnOnce(bool, Option<Rejection>) + Send + Sync + 'static) -> Self {
+    pub fn awaited(done: impl FnOnce(bool, Option<DropCause>) + Send + Sync + 'static) -> Self {
         Self::with_callback(Source::Waits, Box::new(done))
     }
 
@@ -137,7 +137,7 @@ impl Receipt {
         let reports_rejection = tracked.iter().any(Self::reports_rejection);
         let mut throttles: Vec<ThrottleHandle> = tracked.iter().flat_map(Self::throttles).cloned().collect();
         throttles.dedup_by(|a, b| a.is_same(b));
-        let done = move |safe, rejection: Option<Rejection>| {
+        let done = move |safe, rejection: Option<DropCause>| {
             if let Some(rejection) = rejection {
                 tracked.iter().for_each(|receipt| receipt.reject(&rejection));
             }
@@ -158,7 +158,7 @@ impl Receipt {
     }
 
     /// Records why a part of the data was dropped. The clone must still be acknowledged.
-    pub fn reject(&self, rejection: &Rejection) {
+    pub fn reject(&self, rejection: &DropCause) {
         if let Some(state) = &self.0 {
             state.rejection.get_or_init(|| rejection.clone());
         }
@@ -276,7 +276,7 @@ impl SharedReceipts {
     }
 
     /// Passes a rejection to the receipts that have not been acknowledged.
-    pub fn reject(&self, rejection: &Rejection) {
+    pub fn reject(&self, rejection: &DropCause) {
         if let Some(receipts) = &self.receipts {
             receipts.lock().iter().for_each(|receipt| receipt.reject(rejection));
         }
@@ -295,7 +295,7 @@ impl Eq for SharedReceipts {}
 /// The state shared by the clones of a receipt.
 struct ReceiptState {
     acknowledged: AtomicBool,
-    rejection: OnceLock<Rejection>,
+    rejection: OnceLock<DropCause>,
     reports_rejection: bool,
     source: Source,
     /// Taken when the last clone is gone.
@@ -355,7 +355,7 @@ mod tests {
         let reporting = Receipt::awaited(move |safe, rejection| sender.send((safe, rejection)).unwrap())
             .reporting_rejections();
         let (plain, plain_results) = receipt();
-        let rejection = Rejection::new(400, "invalid");
+        let rejection = DropCause::new(400, "invalid");
         let both = Receipt::combine([reporting, plain]);
         both.reject(&rejection);
         both.acknowledge();

@@ -104,7 +104,7 @@ impl Counted for IntCounterVec {
 
 /// The totals of one component. They only grow, also across reloads and restarts. Clones share them.
 #[derive(Clone, Default)]
-pub struct Account(Arc<Mutex<AccountState>>);
+pub struct ItemTotals(Arc<Mutex<AccountState>>);
 
 #[derive(Default)]
 struct AccountState {
@@ -116,7 +116,7 @@ struct AccountState {
 #[derive(Clone, Copy, Default)]
 struct Total {
     count: u64,
-    /// The part that [`Ledger::take_increments`] has returned.
+    /// The part that [`NodeTotals::take_increments`] has returned.
     taken: u64,
 }
 
@@ -144,7 +144,7 @@ impl AccountState {
     }
 }
 
-impl Account {
+impl ItemTotals {
     /// Adds to an entry. It takes a lock, so it suits rare events.
     pub fn add(&self, entry: AccountEntry, count: u64) {
         if count > 0 {
@@ -188,12 +188,12 @@ impl Account {
 
 /// The accounts of all components of a node. Clones share them.
 #[derive(Clone, Default)]
-pub struct Ledger(Arc<Mutex<BTreeMap<Arc<str>, Account>>>);
+pub struct NodeTotals(Arc<Mutex<BTreeMap<Arc<str>, ItemTotals>>>);
 
-impl Ledger {
+impl NodeTotals {
     /// Returns the account of the component with this ID.
     #[must_use]
-    pub fn account(&self, component: &str) -> Account {
+    pub fn account(&self, component: &str) -> ItemTotals {
         self.0.lock().entry(component.into()).or_default().clone()
     }
 
@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn counter_counts_once_however_often_it_is_tracked_or_replaced() {
-        let account = Account::default();
+        let account = ItemTotals::default();
         let counter = IntCounter::new("a_total", "a").unwrap();
         for _ in 0..2 {
             account.track(INVALID, &counter);
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn series_of_one_family_are_tracked_separately() {
-        let account = Account::default();
+        let account = ItemTotals::default();
         let family = IntCounterVec::new(prometheus::Opts::new("a_total", "a"), &["reason"]).unwrap();
         for reason in ["x", "y"] {
             account.track(INVALID, &family.with_label_values(&[reason]));
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn last_losses_of_a_removed_component_are_returned_once() {
-        let ledger = Ledger::default();
+        let ledger = NodeTotals::default();
         ledger.account("removed").add(INVALID, 3);
 
         assert_eq!(ledger.take_increments(), [("removed".into(), INVALID, 3)]);

@@ -24,7 +24,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 pub use prometheus::Error;
 
-pub use crate::account::{Account, AccountEntry, Counted, Fate, Ledger, items};
+pub use crate::account::{AccountEntry, Counted, Fate, ItemTotals, NodeTotals, items};
 pub use crate::loss_cause::LossCause;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -39,7 +39,7 @@ use prometheus::{
 pub struct Metrics(Arc<MetricSet>);
 
 struct MetricSet {
-    account: Account,
+    account: ItemTotals,
     registry: Registry,
     labels: HashMap<String, String>,
     registered: Mutex<BTreeMap<String, RegisteredMetric>>,
@@ -54,18 +54,18 @@ impl Metrics {
     /// Creates a set that registers its metrics in `registry`.
     #[must_use]
     pub fn new(registry: Registry) -> Self {
-        Self::with_account(registry, Account::default())
+        Self::with_account(registry, ItemTotals::default())
     }
 
     /// Like [`Metrics::new`], for a component whose items `account` counts.
     #[must_use]
-    pub fn with_account(registry: Registry, account: Account) -> Self {
+    pub fn with_account(registry: Registry, account: ItemTotals) -> Self {
         Self(Arc::new(MetricSet { account, registry, labels: HashMap::new(), registered: Mutex::default() }))
     }
 
     /// Returns the account of the component's items.
     #[must_use]
-    pub fn account(&self) -> &Account {
+    pub fn account(&self) -> &ItemTotals {
         &self.0.account
     }
 

@@ -47,7 +47,7 @@ pub(crate) enum Relist {
 }
 
 /// Tracks the objects that one watch omits.
-pub(crate) struct Admission {
+pub(crate) struct OmittedObjects {
     budget: &'static Budget,
     /// The hashes of their keys.
     omitted: BTreeSet<u64>,
@@ -62,7 +62,7 @@ pub(crate) struct Admission {
     undiscovered_targets: Charge,
 }
 
-impl Admission {
+impl OmittedObjects {
     pub fn new(budget: &'static Budget) -> Self {
         Self {
             budget,
@@ -208,7 +208,7 @@ mod tests {
     fn shortage_admits_one_surge_and_no_further_growth() {
         static BUDGET: Budget = Budget::new(64 << 10);
         BUDGET.observe(BUDGET.limit());
-        let mut admission = Admission::new(&BUDGET);
+        let mut admission = OmittedObjects::new(&BUDGET);
 
         assert!((1000..1010).all(|published| admission.admit("surge", published)));
         assert_eq!(admission.missing_bytes(), 0);
@@ -223,7 +223,7 @@ mod tests {
     fn end_of_a_spike_causes_one_list_once_the_copies_fit() {
         static BUDGET: Budget = Budget::new(64 << 20);
         BUDGET.observe(BUDGET.percent(94));
-        let mut admission = Admission::new(&BUDGET);
+        let mut admission = OmittedObjects::new(&BUDGET);
         let mut check = |published| {
             admission.record_published(published);
             admission.relist_after_spike(true)
@@ -240,7 +240,7 @@ mod tests {
     fn omitted_objects_replace_deleted_ones_although_the_usage_stays_high() {
         static BUDGET: Budget = Budget::new(64 << 20);
         BUDGET.observe(BUDGET.percent(80));
-        let mut admission = Admission::new(&BUDGET);
+        let mut admission = OmittedObjects::new(&BUDGET);
         admission.record_published(10_000);
         assert!(admission.admit("surge", 10_000) && !admission.admit("omitted", 10_100));
         assert_eq!(admission.relist_after_spike(false), None);

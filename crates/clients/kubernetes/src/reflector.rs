@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
-use crate::admission::{Admission, Relist};
+use crate::admission::{OmittedObjects, Relist};
 use crate::api::Api;
 use crate::backoff::WatchRetry;
 use crate::error::RequestError;
@@ -37,7 +37,7 @@ pub(crate) struct Reflector {
     empty_watches: u32,
     /// Whether a streaming list ended before the initial set was complete.
     use_pagination: bool,
-    admission: Admission,
+    admission: OmittedObjects,
     /// Why the last watch was ended, until the list has been published.
     relist: Option<Relist>,
     next_spike_check: Instant,
@@ -45,7 +45,7 @@ pub(crate) struct Reflector {
 
 impl Reflector {
     pub fn new(api: Arc<Api>, kind: Kind, query: Query, published: Arc<watch::Sender<WatchState>>) -> Self {
-        let admission = Admission::new(memory::budget());
+        let admission = OmittedObjects::new(memory::budget());
         Self {
             api,
             kind,
@@ -428,7 +428,7 @@ mod tests {
         let api = Watches::shared().api(&access);
 
         let reflector = Reflector::new(api, Kind::of::<Pod>(), Query::default(), Arc::new(sender));
-        (Reflector { admission: Admission::new(budget), ..reflector }, state)
+        (Reflector { admission: OmittedObjects::new(budget), ..reflector }, state)
     }
 
     fn add(server: &ApiServer, name: &str) {

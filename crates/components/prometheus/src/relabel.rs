@@ -14,7 +14,7 @@ use model::relabel::{NameScheme, Rules};
 use model::transform::{LayoutMapper, MapperStats};
 use model::{Batch, LabelsBuilder, Layout};
 use prometheus::IntCounter;
-use self_metrics::{Account, AccountEntry, Fate, LossCause, items};
+use self_metrics::{AccountEntry, Fate, ItemTotals, LossCause, items};
 use syntax::Block;
 
 use crate::relabel_warnings::RelabelReporter;
@@ -186,7 +186,7 @@ impl LabelEditor for Relabel {
 }
 
 /// Adds the samples that a new `cache` removes to the account of its component.
-pub(crate) fn account_for_removals(cache: &Arc<LayoutMapper>, account: &Account) {
+pub(crate) fn account_for_removals(cache: &Arc<LayoutMapper>, account: &ItemTotals) {
     let follow = |key: &str, fate, read: fn(&LayoutMapper) -> u64| {
         let cache = cache.clone();
         account.follow(key.to_owned(), AccountEntry::new(items::SAMPLES, fate), 0, move || read(&cache));

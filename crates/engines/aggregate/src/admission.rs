@@ -12,14 +12,14 @@ pub(crate) fn group_bytes(labels: &[u8]) -> usize {
 
 /// Decides whether new groups are created.
 #[derive(Clone, Copy)]
-pub(crate) struct Admission<'a> {
+pub(crate) struct GroupLimiter<'a> {
     max_groups: usize,
     /// The memory that is left for all rules.
     free_bytes: &'a Cell<usize>,
     last_family: Option<u64>,
 }
 
-impl<'a> Admission<'a> {
+impl<'a> GroupLimiter<'a> {
     pub(crate) fn new(max_groups: usize, free_bytes: &'a Cell<usize>) -> Self {
         Self { max_groups, free_bytes, last_family: None }
     }

@@ -7,7 +7,7 @@ use model::labels::{METRIC_NAME, hash_pairs};
 use model::{Batch, Exemplar, LabelsBuilder, SeriesRef};
 
 use crate::PARTITIONS;
-use crate::admission::{Admission, group_bytes};
+use crate::admission::{GroupLimiter, group_bytes};
 use crate::annotations::Annotation;
 use crate::codec::encode_labels;
 use crate::input::Input;
@@ -82,7 +82,7 @@ impl GroupTable {
         &mut self,
         input: &Input<'_>,
         series: SeriesRef<'_>,
-        admission: &mut Admission<'_>,
+        admission: &mut GroupLimiter<'_>,
     ) -> Result<u32, Problem> {
         if input.rule.is_shadowed(series) {
             return Err(Problem::Conflict);

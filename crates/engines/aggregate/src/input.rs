@@ -6,7 +6,7 @@ use model::stale::is_stale;
 use model::{Batch, SeriesRef, Slot, SlotPart};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::admission::Admission;
+use crate::admission::GroupLimiter;
 use crate::member::{IsolatedSeries, Observer};
 use crate::rule::{Kind, Rule};
 use crate::series_type::BatchTypes;
@@ -26,7 +26,7 @@ pub(crate) struct Input<'a> {
     /// For pushed samples, it starts at their arrival.
     pub(crate) slot: Slot,
     pub(crate) rule: &'a Rule,
-    pub(crate) admission: Admission<'a>,
+    pub(crate) admission: GroupLimiter<'a>,
     /// Returns whether another rule writes the group with this hash.
     pub(crate) is_taken: &'a dyn Fn(u64) -> bool,
     pub(crate) first_values: FirstValues,

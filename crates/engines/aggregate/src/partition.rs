@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use model::{Batch, Slot, SlotPart};
 
-use crate::admission::Admission;
+use crate::admission::GroupLimiter;
 use crate::codec::{Reader, Writer};
 use crate::duplicates::{Duplicates, Screening};
 use crate::input::is_markers;
@@ -31,7 +31,7 @@ const ZERO_OFFSET: i64 = 2;
 pub(crate) struct Merge<'a> {
     pub(crate) rule: &'a Rule,
     pub(crate) now: i64,
-    pub(crate) admission: Admission<'a>,
+    pub(crate) admission: GroupLimiter<'a>,
     /// The nodes have selected the same series since this time.
     pub(crate) agreed_since: i64,
     /// The longest one that is known.

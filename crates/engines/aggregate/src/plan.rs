@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 use model::Chunk;
 
-use crate::admission::Admission;
+use crate::admission::GroupLimiter;
 use crate::counters::UNKNOWN;
 use crate::group_table::GroupTable;
 use crate::input::Input;
@@ -51,7 +51,7 @@ impl Plan {
 pub(crate) struct Planner<'a> {
     input: &'a Input<'a>,
     types: BatchTypes<'a>,
-    admission: Admission<'a>,
+    admission: GroupLimiter<'a>,
 }
 
 impl<'a> Planner<'a> {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use model::flow::{Capacity, Consume, Downstream as _, Owned, Signal};
 use parking_lot::Mutex;
-use self_metrics::{Account, AccountEntry, LossCause};
+use self_metrics::{AccountEntry, ItemTotals, LossCause};
 use tokio::time::Instant;
 
 /// The interval at which a backlog is retried.
@@ -27,7 +27,7 @@ const FORCED_BYTES: usize = 2 << 20;
 /// Chunks that wait for capacity.
 pub(crate) struct Backlog<S: Signal> {
     component_id: Box<str>,
-    account: Account,
+    account: ItemTotals,
     /// One per kind of data, so that a full queue for one kind does not delay the others.
     lanes: Vec<Mutex<Lane<S>>>,
 }
@@ -67,7 +67,7 @@ impl<S: Owned> Backlog<S> {
 }
 
 impl<S: Signal> Backlog<S> {
-    pub fn new(component_id: &str, account: Account) -> Self {
+    pub fn new(component_id: &str, account: ItemTotals) -> Self {
         let lane = |_| Mutex::new(Lane { chunks: VecDeque::new(), bytes: 0, full_since: None });
         Self {
             component_id: component_id.into(),
@@ -163,7 +163,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn chunks_wait_in_order_and_only_the_excess_is_forced_out() {
-        let (backlog, queue) = (Backlog::<Samples>::new("x", Account::default()), MockQueue::default());
+        let (backlog, queue) = (Backlog::<Samples>::new("x", ItemTotals::default()), MockQueue::default());
         queue.set_capacity(Capacity::Full);
         for time in 1..=3 {
             backlog.push(samples(1, time, &[0.0]), MAX_BYTES / 2, &queue);

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use model::flow::Signal;
 use model::{Item, ItemRef};
-use self_metrics::{Account, AccountEntry, Fate, LossCause};
+use self_metrics::{AccountEntry, Fate, ItemTotals, LossCause};
 
 use crate::context::Setup;
 use crate::tap::{Outcomes, Tap, TapEvent};
@@ -19,7 +19,7 @@ pub struct DropRecorder<S> {
     tap: Tap,
     /// Indexed by [`Signal::kind_index`].
     counters: Vec<Arc<AtomicU64>>,
-    account: Account,
+    account: ItemTotals,
     signal: PhantomData<fn(S)>,
 }
 

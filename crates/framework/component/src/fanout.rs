@@ -9,7 +9,7 @@ use model::flow::{Capacity, Consume, CopyCost, Downstream as _, Owned, Samples, 
 use parking_lot::Mutex;
 use prometheus::{Histogram, IntCounter, IntCounterVec};
 use self_metrics::Error;
-use self_metrics::{Account, AccountEntry, Fate, LossCause};
+use self_metrics::{AccountEntry, Fate, ItemTotals, LossCause};
 
 use crate::backlog::Backlog;
 use crate::context::Setup;
@@ -29,7 +29,7 @@ pub struct Fanout<S: Signal = Samples> {
     /// The outcomes for each kind of data, from which dead ends are found.
     trackers: Arc<[Arc<OutputTracker>]>,
     rejected: IntCounterVec,
-    account: Account,
+    account: ItemTotals,
     debug_sink: DebugSink,
     observer: Option<Observer<S::Kind>>,
     /// See [`Fanout::consume_paced`]. A transform keeps it across reloads.

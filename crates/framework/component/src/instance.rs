@@ -196,7 +196,7 @@ impl InstanceControl {
 
     /// Returns the account of the component's items.
     #[must_use]
-    pub fn account(&self) -> &self_metrics::Account {
+    pub fn account(&self) -> &self_metrics::ItemTotals {
         self.setup.metrics.account()
     }
 }

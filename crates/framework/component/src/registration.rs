@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use attribution::Account;
+use attribution::CostOwner;
 use futures_util::future::BoxFuture;
 use prometheus::Registry;
-use self_metrics::Ledger;
 use self_metrics::Metrics;
+use self_metrics::NodeTotals;
 use syntax::{Block, Diagnostic, Diagnostics, FromValue as _, Schema, Scope, Stability, Value, ast};
 use tokio::sync::{mpsc, watch};
 use tracing::Instrument as _;
@@ -345,7 +345,7 @@ fn control(
 /// once instead of once per component type.
 struct ComponentScope {
     span: tracing::Span,
-    account: Account,
+    account: CostOwner,
 }
 
 impl ComponentScope {
@@ -356,7 +356,7 @@ impl ComponentScope {
 
         // A subcomponent is started by its parent, whose account it shares.
         let account =
-            if setup.supervisor.is_child() { Account::current() } else { Account::named(setup.id()) };
+            if setup.supervisor.is_child() { CostOwner::current() } else { CostOwner::named(setup.id()) };
 
         Self { span, account }
     }
@@ -414,7 +414,7 @@ fn setup(host: &Host, supervisor: Supervisor) -> Result<Setup, BuildError> {
         ("component_path".to_owned(), host.module_path.clone()),
     ]);
     let registry = Registry::new_custom(None, Some(labels)).map_err(BuildError::new)?;
-    let account = host.services.get::<Ledger>().map(|ledger| ledger.account(&host.id));
+    let account = host.services.get::<NodeTotals>().map(|ledger| ledger.account(&host.id));
     Ok(Setup {
         id: host.id.clone(),
         data_path: host.data_path.clone(),

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use memory::{Budget, Charge, ChargeKind, Restriction};
 use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
-use self_metrics::{Account, AccountEntry, LossCause};
+use self_metrics::{AccountEntry, ItemTotals, LossCause};
 
 use crate::{BuildError, Metrics, SeriesUsage, Setup};
 
@@ -33,7 +33,7 @@ pub struct StateLimit {
     component_id: Box<str>,
     state: &'static str,
     last_warning: Mutex<Option<Instant>>,
-    account: Account,
+    account: ItemTotals,
     /// The items of which each rejection loses one.
     lost_items: Option<&'static str>,
 }

@@ -20,7 +20,7 @@ pub enum Unstored {
     Lost,
     /// A processor or a receiver has rejected the data.
     #[error("export failed: {}", .0.message)]
-    Rejected(model::Rejection),
+    Rejected(model::DropCause),
 }
 
 /// Which failures reach a sender.
@@ -75,11 +75,11 @@ impl Acknowledgment {
 
 #[cfg(test)]
 mod tests {
-    use model::Rejection;
+    use model::DropCause;
 
     use super::*;
 
-    async fn result(policy: AckPolicy, rejection: Option<Rejection>, is_safe: bool) -> Result<(), Unstored> {
+    async fn result(policy: AckPolicy, rejection: Option<DropCause>, is_safe: bool) -> Result<(), Unstored> {
         let (receipt, mut acknowledgment) = Acknowledgment::new(policy);
         rejection.inspect(|rejection| receipt.reject(rejection));
         if is_safe {
@@ -98,13 +98,13 @@ mod tests {
 
             assert_eq!(result(policy, None, true).await, Ok(()));
             assert_eq!(result(policy, None, false).await, expected);
-            assert_eq!(result(policy, Some(Rejection::overflow("full")), true).await, expected);
+            assert_eq!(result(policy, Some(DropCause::overflow("full")), true).await, expected);
         }
     }
 
     #[tokio::test]
     async fn rejection_reaches_only_a_protocol_that_reports_it() {
-        let rejection = Rejection::new(400, "invalid");
+        let rejection = DropCause::new(400, "invalid");
         for (reports_rejections, expected) in
             [(true, Err(Unstored::Rejected(rejection.clone()))), (false, Ok(()))]
         {

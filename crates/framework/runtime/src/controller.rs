@@ -11,7 +11,7 @@ use component::{ComponentHttp, Health, Services, Tap, Wiring};
 use component::{EndpointReport, SourceReport};
 use parking_lot::RwLock;
 use prometheus::proto::MetricFamily;
-use self_metrics::{Account, Ledger};
+use self_metrics::{ItemTotals, NodeTotals};
 use serde_json::Value as Json;
 use syntax::{Diagnostics, Sources, Stability, StdlibOptions};
 use tokio::runtime::Handle;
@@ -85,7 +85,7 @@ pub(crate) struct Shared {
     pub graph: RwLock<Arc<Graph>>,
     pub status: watch::Sender<LoadStatus>,
     pub metrics: Arc<Metrics>,
-    pub ledger: Ledger,
+    pub ledger: NodeTotals,
     pub data: Handle,
     pub review: OnceLock<Review>,
     pub target_counter: OnceLock<Box<dyn Fn() -> TargetCounts + Send + Sync>>,
@@ -111,7 +111,7 @@ impl Controller {
             status: watch::Sender::new(LoadStatus::default()),
             metrics: metrics.clone(),
             data: options.data.clone(),
-            ledger: Ledger::default(),
+            ledger: NodeTotals::default(),
             review: OnceLock::new(),
             target_counter: OnceLock::new(),
             lints: RwLock::default(),
@@ -366,13 +366,13 @@ impl Controller {
 
     /// Returns the accounts of all components, including those that have just been removed.
     #[must_use]
-    pub fn ledger(&self) -> &Ledger {
+    pub fn ledger(&self) -> &NodeTotals {
         &self.shared.ledger
     }
 
     /// Returns the account of a component, or `None` if it is not running.
     #[must_use]
-    pub fn account(&self, id: &str) -> Option<Account> {
+    pub fn account(&self, id: &str) -> Option<ItemTotals> {
         Some(self.graph().get(id)?.live.control()?.account().clone())
     }
 

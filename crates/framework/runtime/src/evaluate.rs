@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-use attribution::Account;
+use attribution::CostOwner;
 use component::{ClassifiedError, ErasedArguments, Host, Registration, Services, Wiring, panic_message};
 use parking_lot::Mutex;
 use syntax::{Diagnostic, Diagnostics, Stability, Value, Warnings};
@@ -251,7 +251,7 @@ impl Evaluator {
         let _entered = span.enter();
         let started_at = Instant::now();
         let is_component = matches!(node.kind, Kind::Component(_));
-        let account = if is_component { Account::named(&node.id) } else { Account::UNATTRIBUTED };
+        let account = if is_component { CostOwner::named(&node.id) } else { CostOwner::UNATTRIBUTED };
         let evaluate = || account.scope(|| self.try_evaluate(graph, node, trigger, warnings));
         let outcome = catch_unwind(AssertUnwindSafe(evaluate));
         self.metrics.evaluated(&node.id, started_at.elapsed());

@@ -1,6 +1,6 @@
 //! Metrics for the CPU time and heap memory of each component.
 
-use attribution::Account;
+use attribution::CostOwner;
 use prometheus::proto::MetricFamily;
 use prometheus::{Counter, CounterVec, Gauge, GaugeVec, Opts, Registry};
 
@@ -26,7 +26,7 @@ pub(crate) fn gather(graph: &Graph) -> Result<Vec<MetricFamily>, prometheus::Err
     let live = GaugeVec::new(live, LABELS)?;
     let allocated = CounterVec::new(allocated, LABELS)?;
     for node in graph.components().filter(|node| node.module.exposes_metrics) {
-        let Some(usage) = Account::find(&node.id).map(Account::usage) else { continue };
+        let Some(usage) = CostOwner::find(&node.id).map(CostOwner::usage) else { continue };
         let path = node.module.label();
         let labels = [&*path, node.local_id()];
         cpu.with_label_values(&labels).inc_by(usage.cpu.as_secs_f64());
@@ -41,7 +41,7 @@ pub(crate) fn gather(graph: &Graph) -> Result<Vec<MetricFamily>, prometheus::Err
         "collector_unattributed_memory_bytes",
         "Estimated heap memory in use that was allocated outside of components.",
     )?;
-    let usage = Account::UNATTRIBUTED.usage();
+    let usage = CostOwner::UNATTRIBUTED.usage();
     unattributed_cpu.inc_by(usage.cpu.as_secs_f64());
     unattributed_live.set(usage.live_bytes as f64);
     let registry = Registry::new();

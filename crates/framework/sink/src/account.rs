@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use delivery::{DeadLetters, DropReason, RowTotals};
-use self_metrics::{Account, AccountEntry, Fate, LossCause};
+use self_metrics::{AccountEntry, Fate, ItemTotals, LossCause};
 
 /// The part of an account that belongs to one endpoint.
 #[derive(Clone)]
 pub(crate) struct EndpointAccount {
-    pub account: Account,
+    pub account: ItemTotals,
     pub items: &'static str,
     pub url: String,
 }

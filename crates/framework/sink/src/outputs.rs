@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use arc_swap::ArcSwap;
 use model::flow::{Consume, Owned, Signal, Visitor};
 use prometheus::IntCounter;
-use self_metrics::{Account, AccountEntry, LossCause};
+use self_metrics::{AccountEntry, ItemTotals, LossCause};
 
 /// The endpoints of a component. Each receives all data, and a full endpoint does not affect the others.
 ///
@@ -22,7 +22,7 @@ pub struct Outputs<S: Signal> {
 #[derive(Clone)]
 pub(crate) struct Unqueued {
     batches: IntCounter,
-    account: Account,
+    account: ItemTotals,
 }
 
 impl Unqueued {

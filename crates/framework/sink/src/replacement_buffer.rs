@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::flow::{Capacity, Consume, Downstream as _, Owned, QueueControl, Visitor};
-use model::{Receipt, Rejection};
+use model::{DropCause, Receipt};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -126,7 +126,7 @@ impl<S: Owned> Consume<S> for ReplacementBuffer<S> {
             // As with a full queue, the source must not send the data to its other receivers again.
             State::Buffering { rows, .. } if is_futile || *rows + count > self.max_rows => {
                 self.dropped.record::<S>(&data);
-                let rejection = Rejection::overflow("the endpoint has not started");
+                let rejection = DropCause::overflow("the endpoint has not started");
                 S::receipts(&data).for_each(|receipt| receipt.reject(&rejection));
                 S::acknowledge(data);
             }

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use prometheus::proto::MetricFamily;
 use prometheus::{Encoder as _, TextEncoder};
 use runtime::{Controller, Families, Options, Source};
-use self_metrics::Account;
+use self_metrics::ItemTotals;
 use syntax::{Stability, Value};
 use tempfile::TempDir;
 use testkit::MockQueue;
@@ -149,7 +149,7 @@ impl Harness {
     }
 
     /// Returns the account of a running component. It stays readable after the component has stopped.
-    pub fn account(&self, id: &str) -> Option<Account> {
+    pub fn account(&self, id: &str) -> Option<ItemTotals> {
         self.controller.account(id)
     }
 

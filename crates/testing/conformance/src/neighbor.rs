@@ -9,7 +9,7 @@ use component::{BuildError, Component, Context, Event, RunError, Setup};
 use model::flow::{Capacity, Consume, Samples, Visitor};
 use model::logs::{Lines, Logs};
 use model::profiles::{Profile, Profiles};
-use model::{Batch, Receipt, Rejection};
+use model::{Batch, DropCause, Receipt};
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
 
@@ -38,7 +38,7 @@ impl NeighborControl {
     pub fn recover(&self) {
         let outage = self.0.lock().take();
 
-        let rejection = Rejection::new(503, "the neighbor has failed");
+        let rejection = DropCause::new(503, "the neighbor has failed");
         for receipt in outage.into_iter().flat_map(|outage| outage.receipts) {
             // By default, a writer does not pass its failure on to a waiting sender.
             if !receipt.is_awaited() {

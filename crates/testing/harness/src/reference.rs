@@ -2,20 +2,20 @@
 
 use std::sync::Arc;
 
-use rig::reference::{Backend, Destination, Installation, InstallationOptions, Ledger, Manifest, Source};
+use rig::reference::{ArrivalLog, Backend, Destination, Installation, InstallationOptions, Manifest, Source};
 
 use crate::{TIMEOUT, collector_binary};
 
 /// A destination's backend, with what it has stored.
 pub struct Store {
     name: &'static str,
-    ledger: Arc<Ledger>,
+    ledger: Arc<ArrivalLog>,
     backend: Backend,
 }
 
 impl Store {
     async fn start(name: &'static str) -> Self {
-        let ledger = Arc::new(Ledger::default());
+        let ledger = Arc::new(ArrivalLog::default());
         Self { name, backend: Backend::start(ledger.clone()).await.unwrap(), ledger }
     }
 }

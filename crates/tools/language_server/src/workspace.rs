@@ -21,12 +21,12 @@ const MAX_DOCUMENT_BYTES: usize = 2 << 20;
 const MAX_DOCUMENTS: usize = 128;
 
 /// Why a document is not tracked.
-pub(crate) enum Rejection {
+pub(crate) enum UntrackedReason {
     TooLarge,
     TooMany,
 }
 
-impl Rejection {
+impl UntrackedReason {
     pub fn message(&self) -> String {
         match self {
             Self::TooLarge => {
@@ -81,15 +81,15 @@ impl Workspace {
     ///
     /// # Errors
     /// Fails if a limit is exceeded. The document is then closed.
-    pub fn set_text(&mut self, uri: &Uri, version: i32, text: String) -> Result<(), Rejection> {
+    pub fn set_text(&mut self, uri: &Uri, version: i32, text: String) -> Result<(), UntrackedReason> {
         if text.len() > MAX_DOCUMENT_BYTES {
             self.close(uri);
-            return Err(Rejection::TooLarge);
+            return Err(UntrackedReason::TooLarge);
         }
 
         let is_new = !self.documents.contains_key(uri.as_ref());
         if is_new && self.documents.len() >= MAX_DOCUMENTS {
-            return Err(Rejection::TooMany);
+            return Err(UntrackedReason::TooMany);
         }
 
         let document = Document {

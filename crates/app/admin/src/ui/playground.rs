@@ -8,7 +8,7 @@ use super::page::{self, Column, Control, Field, Form, Inline, Line, Page, Part, 
 use super::{PageRequest, query};
 use crate::Api;
 use crate::api::playground::{
-    self, Comparison, Difference, Experiment, Finding, InputKind, Outcome, Rejection, Report, Trace,
+    self, Comparison, Difference, Experiment, Finding, InputKind, Outcome, Report, ReportFailure, Trace,
 };
 
 const TITLE: &str = "Relabeling playground";
@@ -27,9 +27,9 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
 
     let parts = match playground::run(api, id, &experiment).await {
         Ok(report) => report_parts(id, experiment, &report),
-        Err(Rejection::UnknownComponent) => return None,
-        Err(Rejection::Busy) => {
-            let summary = Part::Summary { title: Rejection::BUSY.to_owned(), details: Vec::new() };
+        Err(ReportFailure::UnknownComponent) => return None,
+        Err(ReportFailure::Busy) => {
+            let summary = Part::Summary { title: ReportFailure::BUSY.to_owned(), details: Vec::new() };
             // The user may be typing.
             let form = experiment.rules.take().map(|rules| editor(experiment, rules, true));
             let edit = form.map(|form| Part::Section("Edit", vec![Part::Form(form)]));

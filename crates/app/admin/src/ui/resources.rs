@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use attribution::{Account, Usage};
+use attribution::{CostOwner, Usage};
 use runtime::ComponentInfo;
 
 use super::page::{self, Column, Line, Part, Table, text};
@@ -12,7 +12,7 @@ const TOP_COMPONENTS: usize = 5;
 
 /// Describes the usage of one component.
 pub(super) fn summary_line(id: &str) -> Option<Line> {
-    let usage = Account::find(id)?.usage();
+    let usage = CostOwner::find(id)?.usage();
     Some(text(format!(
         "Estimated usage on this node: {} of memory, {} of CPU time",
         memory(usage),
@@ -22,13 +22,13 @@ pub(super) fn summary_line(id: &str) -> Option<Line> {
 
 /// Lists the components that use the most memory or CPU time.
 pub(super) fn overview_section(components: &[ComponentInfo]) -> Part {
-    let usages = components.iter().filter_map(|info| Some((&*info.id, Account::find(&info.id)?.usage())));
+    let usages = components.iter().filter_map(|info| Some((&*info.id, CostOwner::find(&info.id)?.usage())));
     let row = |name: Line, usage: Usage| vec![name, text(memory(usage)), text(cpu(usage))];
     let mut rows: Vec<_> = largest(usages.collect())
         .into_iter()
         .map(|(id, usage)| row(vec![page::component(id)], usage))
         .collect();
-    rows.push(row(text("Unattributed"), Account::UNATTRIBUTED.usage()));
+    rows.push(row(text("Unattributed"), CostOwner::UNATTRIBUTED.usage()));
     let table = Table {
         id: "resources",
         columns: vec![Column::text("Component"), Column::numeric("Memory"), Column::numeric("CPU time")],

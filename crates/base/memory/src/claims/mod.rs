@@ -76,7 +76,7 @@ struct Entry {
 
 /// The claims of a budget.
 #[derive(Debug)]
-pub(crate) struct Ledger {
+pub(crate) struct BudgetClaims {
     /// The jobs that have claims, or had any in this round.
     jobs: BTreeMap<JobId, Job>,
     demand: usize,
@@ -102,7 +102,7 @@ impl Capacity {
     }
 }
 
-impl Ledger {
+impl BudgetClaims {
     pub(crate) const fn new() -> Self {
         Self {
             jobs: BTreeMap::new(),
@@ -345,7 +345,7 @@ impl Claim {
     }
 
     /// Returns whether a claim that holds memory would yield before this one, if it had `bytes`.
-    fn displaces_another(&self, ledger: &Ledger, bytes: usize) -> bool {
+    fn displaces_another(&self, ledger: &BudgetClaims, bytes: usize) -> bool {
         let new_job = Job::new();
         let own_job = ledger.jobs.get(&self.job).unwrap_or(&new_job);
         let job_demand = own_job.demand - self.demand + bytes;
@@ -362,7 +362,7 @@ impl Claim {
         self.rank.map_or(SizeClass::of(bytes), |rank| rank.class.after(bytes))
     }
 
-    fn update(&mut self, ledger: &mut Ledger, demand: usize, grant: Grant) {
+    fn update(&mut self, ledger: &mut BudgetClaims, demand: usize, grant: Grant) {
         let is_granted = grant == Grant::Granted;
 
         ledger.remove(self.job, self.rank);

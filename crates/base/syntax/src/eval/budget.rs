@@ -22,10 +22,10 @@ const VALUE_BYTES: usize = 32;
 
 /// The allowance for all evaluations in a [`Scope`](crate::Scope) and its children. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct Budget(Arc<Account>);
+pub struct Budget(Arc<BudgetState>);
 
 #[derive(Debug, Default)]
-struct Account {
+struct BudgetState {
     spent: AtomicUsize,
     exhaustion: OnceLock<Diagnostic>,
 }

@@ -15,7 +15,7 @@ mod session;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use attribution::Account;
+use attribution::CostOwner;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use model::Receipt;
@@ -143,7 +143,7 @@ impl Consumer {
 
         let (alive, exit) = oneshot::channel();
         let runtime = Handle::current();
-        let account = Account::current();
+        let account = CostOwner::current();
         let span = tracing::Span::current();
         let consumer = Arc::new(self);
         let owned = Arc::clone(&consumer);

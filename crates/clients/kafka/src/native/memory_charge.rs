@@ -3,17 +3,17 @@
 //! The memory budget measures the process, so it includes that memory. The accounts of components follow the
 //! Rust allocator, which the library does not use.
 
-use attribution::Account;
+use attribution::CostOwner;
 
 /// An amount of memory that counts towards the current component until it is dropped.
 pub(crate) struct MemoryCharge {
-    account: Account,
+    account: CostOwner,
     bytes: usize,
 }
 
 impl MemoryCharge {
     pub(crate) fn new(bytes: usize) -> Self {
-        let mut charge = Self { account: Account::current(), bytes: 0 };
+        let mut charge = Self { account: CostOwner::current(), bytes: 0 };
         charge.resize(bytes);
         charge
     }

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arguments::{CommonArguments, Provider};
-use attribution::Account;
+use attribution::CostOwner;
 use cluster::{Cluster, Leadership};
 use component::exporter::{self, Exporter, Families, Scrape};
 use component::{
@@ -123,7 +123,7 @@ struct Active<E> {
     base_target: Target,
     provider: Option<Provider>,
     fanout: Fanout<Logs>,
-    account: Account,
+    account: CostOwner,
     health: HealthCell,
     is_leader: AtomicBool,
     /// The server's version while it is reachable.
@@ -194,7 +194,7 @@ impl<E: Engine> Active<E> {
             instance,
             provider: engine.common().provider(engine.host()).map_err(BuildError::new)?,
             fanout: Fanout::new(engine.common().forward_to.clone(), setup).map_err(BuildError::new)?,
-            account: Account::current(),
+            account: CostOwner::current(),
             health: setup.health().clone(),
             is_leader: AtomicBool::new(false),
             version: Mutex::default(),

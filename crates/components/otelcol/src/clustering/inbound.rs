@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, Rejection};
+use cluster::{CallRejection, Cluster};
 use model::Receipt;
 use model::flow::Downstream as _;
 use otlp::Telemetry;
@@ -43,7 +43,7 @@ pub(super) fn listen(cluster: &Cluster, call: &Forward) -> mpsc::Receiver<Incomi
 
         async move {
             if Header::has_other_version(&body) {
-                return Err(Rejection::unsupported());
+                return Err(CallRejection::unsupported());
             }
 
             let (reply, response) = oneshot::channel();
@@ -53,7 +53,7 @@ pub(super) fn listen(cluster: &Cluster, call: &Forward) -> mpsc::Receiver<Incomi
                 return Ok(Response::Full);
             }
 
-            let response = response.await.map_err(|_| Rejection::not_clustered())?;
+            let response = response.await.map_err(|_| CallRejection::not_clustered())?;
             let Ok(mut stored) = is_stored.await else { return Ok(response) };
 
             Ok(if stored.wait(STORE_TIMEOUT).await.is_ok() { response } else { Response::Unstored })

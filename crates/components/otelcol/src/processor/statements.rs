@@ -6,7 +6,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use component::{BuildError, Setup};
 use hashbrown::HashMap;
-use model::Rejection;
+use model::DropCause;
 use otlp::Telemetry;
 use ottl::RunError;
 use parking_lot::Mutex;
@@ -98,7 +98,7 @@ pub fn failure_units(telemetry: Telemetry, mode: ErrorMode) -> Vec<Telemetry> {
 pub fn reject(unit: Telemetry) {
     let message = "an OTTL statement or condition failed with error_mode = \"propagate\"; see the \
                    collector's log";
-    let rejection = Rejection::new(503, message);
+    let rejection = DropCause::new(503, message);
     for part in unit.into_parts() {
         part.receipt.reject(&rejection);
         part.receipt.acknowledge();

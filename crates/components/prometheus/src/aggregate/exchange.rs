@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, Peer, PeerCall, PeerError, Rejection, RejectionKind, State};
+use cluster::{CallRejection, Cluster, Peer, PeerCall, PeerError, RejectionKind, State};
 use futures_util::StreamExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
@@ -203,15 +203,15 @@ fn has_been_working(cluster: &Cluster, before: &Peer) -> bool {
     before.state == State::Participant && cluster.peers().iter().any(is_same)
 }
 
-fn respond(shared: &Weak<Shared>, scope: &str, request: &[u8]) -> Result<Bytes, Rejection> {
+fn respond(shared: &Weak<Shared>, scope: &str, request: &[u8]) -> Result<Bytes, CallRejection> {
     if aggregate::has_other_version(request) {
-        return Err(Rejection::unsupported());
+        return Err(CallRejection::unsupported());
     }
 
     let shared = shared.upgrade().ok_or("the component was removed")?;
     let reach = shared.reach();
     if reach == Reach::Node || reach.scope(&shared.id) != scope {
-        return Err(Rejection::not_clustered());
+        return Err(CallRejection::not_clustered());
     }
 
     let mut aggregator = shared.active_aggregator();

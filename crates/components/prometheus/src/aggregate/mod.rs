@@ -495,7 +495,7 @@ fn group_memory() -> usize {
         return 0;
     }
 
-    let own = attribution::Account::current().usage().live_bytes as usize;
+    let own = attribution::CostOwner::current().usage().live_bytes as usize;
     let of_others = budget.used().saturating_sub(own + budget.charged(memory::ChargeKind::Cache));
     let left = budget.percent(memory::Pressure::Spill.threshold()).saturating_sub(of_others);
 

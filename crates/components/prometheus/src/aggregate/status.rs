@@ -6,7 +6,7 @@ use aggregate::{Problem, RuleReport};
 use cluster::{Cluster, LostNodePolicy, Majority, MajorityWatch};
 use component::{BuildError, HealthCell, Metrics};
 use prometheus::{GaugeVec, IntCounterVec, IntGauge};
-use self_metrics::{Account, AccountEntry, LossCause, items};
+use self_metrics::{AccountEntry, ItemTotals, LossCause, items};
 
 /// The minimum time for which a problem stays in the health message, and for which a rule may match nothing,
 /// in milliseconds. It covers two scrapes at the default interval.
@@ -29,7 +29,7 @@ pub(super) struct Status {
     matched: IntCounterVec,
     written: IntCounterVec,
     problems: IntCounterVec,
-    account: Account,
+    account: ItemTotals,
     counter_events: IntCounterVec,
     groups: GaugeVec,
     /// A problem of the configuration.

@@ -28,7 +28,7 @@ const EXCEEDED_MS: u64 = 60_000;
 pub(super) type ExcessCounts = HashMap<Arc<str>, HashMap<WorkloadId, u64>>;
 
 /// The use of one budget.
-pub(super) struct Account {
+pub(super) struct BudgetUsage {
     pub(super) value: Arc<str>,
     balance: Mutex<Balance>,
 }
@@ -107,7 +107,7 @@ impl Balance {
     }
 }
 
-impl Account {
+impl BudgetUsage {
     /// Returns the number of series of `owner` that can be admitted now.
     pub(super) fn available(&self, funding: Funding, owner: Owner) -> u64 {
         let balance = self.balance.lock();
@@ -119,7 +119,7 @@ impl Account {
         self.balance.lock().budget
     }
 
-    /// Admits all of these series or none. The caller must pass each one to [`Account::hold_admitted`], with
+    /// Admits all of these series or none. The caller must pass each one to [`BudgetUsage::hold_admitted`], with
     /// the `owner` that this leaves.
     pub(super) fn try_admit(&self, series: u64, funding: Funding, owner: &mut Owner) -> bool {
         let mut balance = self.balance.lock();
@@ -139,7 +139,7 @@ impl Account {
         true
     }
 
-    /// Holds a series that [`Account::try_admit`] has counted.
+    /// Holds a series that [`BudgetUsage::try_admit`] has counted.
     pub(super) fn hold_admitted(&self, series: SeriesId, owner: Owner) {
         let mut balance = self.balance.lock();
 
@@ -208,7 +208,7 @@ pub(super) struct AccountMetrics {
     max_series: GaugeVec,
     excess: GaugeVec,
     dropped: IntCounterVec,
-    items: self_metrics::Account,
+    items: self_metrics::ItemTotals,
 }
 
 impl AccountMetrics {
@@ -285,7 +285,7 @@ pub(super) struct Accounts {
 
 #[derive(Default)]
 struct Table {
-    accounts: HashMap<Arc<str>, Arc<Account>>,
+    accounts: HashMap<Arc<str>, Arc<BudgetUsage>>,
     max_series: u64,
     overrides: BTreeMap<String, u64>,
     max_values: usize,
@@ -311,21 +311,21 @@ impl Table {
         self.overrides.get(value).copied().unwrap_or(self.max_series)
     }
 
-    fn get_or_create(&mut self, value: &str) -> Arc<Account> {
+    fn get_or_create(&mut self, value: &str) -> Arc<BudgetUsage> {
         if let Some(account) = self.accounts.get(value) {
             return account.clone();
         }
         let budget = self.budget_of(value);
         let allowance = self.is_shared.then_some(initial_allowance(budget, self.nodes));
         let balance = Mutex::new(Balance { budget, allowance, ..Balance::default() });
-        let account = Arc::new(Account { value: value.into(), balance });
+        let account = Arc::new(BudgetUsage { value: value.into(), balance });
         self.accounts.insert(account.value.clone(), account.clone());
         account
     }
 }
 
 /// Returns whether no series refers to an account of the table.
-fn is_unused(account: &Arc<Account>) -> bool {
+fn is_unused(account: &Arc<BudgetUsage>) -> bool {
     Arc::strong_count(account) == 1 && account.balance.lock().in_transit.is_empty()
 }
 
@@ -346,7 +346,7 @@ impl Accounts {
     }
 
     /// Returns the account of a label value.
-    pub(super) fn get(&self, value: &str) -> Arc<Account> {
+    pub(super) fn get(&self, value: &str) -> Arc<BudgetUsage> {
         let mut table = self.table.lock();
         let has_own_account = table.accounts.contains_key(value)
             || table.overrides.contains_key(value)
@@ -370,7 +370,7 @@ impl Accounts {
     }
 
     /// Records samples that exceed the budget of an account.
-    pub(super) fn record_excess(&self, account: &Account, samples: u64, is_dropped: bool, now: u64) {
+    pub(super) fn record_excess(&self, account: &BudgetUsage, samples: u64, is_dropped: bool, now: u64) {
         account.balance.lock().exceeded_until = now + EXCEEDED_MS;
         if is_dropped {
             self.metrics.dropped.with_label_values(&[&*account.value]).inc_by(samples);

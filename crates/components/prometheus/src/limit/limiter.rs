@@ -15,7 +15,7 @@ use super::accounts::{AccountMetrics, Accounts, Summary};
 use super::ledger::{Grant, Report};
 use super::peer_series::PeerSeries;
 use super::permissions::Permissions;
-use super::plan::Rejection;
+use super::plan::RowRemoval;
 use super::source::{Placement, Source};
 use super::state::{self, SeriesList};
 use super::target_tag::TargetTag;
@@ -84,7 +84,7 @@ impl Limiter {
     }
 
     /// See [`Source::admit`].
-    pub(super) fn admit(&self, batch: &Batch, is_enforced: bool, now: u64) -> Option<Rejection> {
+    pub(super) fn admit(&self, batch: &Batch, is_enforced: bool, now: u64) -> Option<RowRemoval> {
         let id = batch.slot.map(|slot| SourceId { key: batch.source, replica: slot.replica });
         let shared = self.get_or_create(id, now);
         let mut source = shared.lock();

@@ -7,7 +7,7 @@ use std::sync::{Arc, Weak};
 use model::{Batch, Chunk, Layout, LayoutBuilder};
 use scrape::series::MetricSizes;
 
-use super::accounts::Account;
+use super::accounts::BudgetUsage;
 use super::own_series::Funding;
 use super::workloads::Owner;
 
@@ -31,7 +31,7 @@ pub(super) struct Plan {
 
 /// The rejected series of one account and workload in a chunk.
 pub(super) struct Excess {
-    pub(super) account: Arc<Account>,
+    pub(super) account: Arc<BudgetUsage>,
     pub(super) series: u64,
     /// The owner of one of them.
     pub(super) owner: Owner,
@@ -41,7 +41,7 @@ pub(super) struct Excess {
 
 /// New series that are admitted together, such as those of a classic histogram.
 pub(super) struct Group<'a> {
-    pub(super) account: Arc<Account>,
+    pub(super) account: Arc<BudgetUsage>,
     pub(super) owner: Owner,
     /// The value of the label, and the name of its first series.
     pub(super) value: &'a str,
@@ -87,7 +87,7 @@ impl Plan {
 }
 
 /// The rows to remove from a batch.
-pub(super) struct Rejection {
+pub(super) struct RowRemoval {
     /// The rows in ascending order.
     pub(super) rows: Vec<u32>,
     /// The batch's layout without those rows.
@@ -145,7 +145,7 @@ fn contested_sizes<'a>(
 }
 
 /// Combines the plans of a layout's chunks. Returns `None` if they reject nothing.
-pub(super) fn rejection(input: &Layout, plans: &mut [Plan]) -> Option<Rejection> {
+pub(super) fn rejection(input: &Layout, plans: &mut [Plan]) -> Option<RowRemoval> {
     let chunks = input.chunks();
     let first = plans.iter().position(|plan| !plan.rejected.is_empty())?;
     let mut rows: Vec<u32> = Vec::new();
@@ -169,7 +169,7 @@ pub(super) fn rejection(input: &Layout, plans: &mut [Plan]) -> Option<Rejection>
         _ => Arc::new(Layout::new(remaining).with_ranks(remaining_ranks(input, &rows))),
     };
     *output = Some(layout.clone());
-    Some(Rejection { rows, layout })
+    Some(RowRemoval { rows, layout })
 }
 
 /// Returns the ranks of the rows that are not among the ascending `rejected` ones.

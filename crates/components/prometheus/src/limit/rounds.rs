@@ -4,7 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Body, Cluster, Json, Leadership, Malformed, PeerCall, PeerError, Rejection};
+use cluster::{Body, CallRejection, Cluster, Json, Leadership, Malformed, PeerCall, PeerError};
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -122,7 +122,7 @@ pub(super) fn join(
     }
 }
 
-fn respond(member: &Weak<Member>, request: &Request) -> Result<Option<Report>, Rejection> {
+fn respond(member: &Weak<Member>, request: &Request) -> Result<Option<Report>, CallRejection> {
     let member = member.upgrade().ok_or("the component does not share its budgets")?;
     let limiter = &member.limiter;
     if request.label != *limiter.label {

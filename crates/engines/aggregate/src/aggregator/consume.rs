@@ -8,7 +8,7 @@ use model::{Batch, Slot, SlotPart};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Aggregator, RuleState, count_samples};
-use crate::admission::Admission;
+use crate::admission::GroupLimiter;
 use crate::input::{Input, is_markers};
 use crate::member::Observer;
 use crate::rule::{Kind, Rule};
@@ -97,7 +97,7 @@ impl Aggregator {
                 before.iter().chain(after.iter()).filter(|other| !other.rule.shares_windows(rule));
             others.any(|other| other.rule.shares_output(rule) && other.first.table.contains(hash))
         };
-        let admission = Admission::new(self.settings.max_groups, free_bytes);
+        let admission = GroupLimiter::new(self.settings.max_groups, free_bytes);
 
         let keeps_nan = !rule.has_only_counters();
         let input = Input {

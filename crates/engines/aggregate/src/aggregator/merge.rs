@@ -6,7 +6,7 @@
 use std::cell::Cell;
 
 use super::Aggregator;
-use crate::admission::Admission;
+use crate::admission::GroupLimiter;
 use crate::codec::{Reader, Writer};
 use crate::member::SharedLists;
 use crate::outbox::{END_OF_FRAMES, FRAME_FOLLOWS};
@@ -158,7 +158,7 @@ impl Aggregator {
         let mut context = Merge {
             rule,
             now,
-            admission: Admission::new(self.settings.max_groups, free_bytes),
+            admission: GroupLimiter::new(self.settings.max_groups, free_bytes),
             agreed_since: state.agreed_since,
             scrape_interval,
             reunion,

@@ -36,7 +36,7 @@ pub(super) struct LogKey {
 
 /// The result of a request for space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Admission {
+pub(crate) enum SpaceGrant {
     /// The log may write.
     Granted,
     /// The log would exceed its fair share. It must drop its oldest segment and try again.
@@ -107,7 +107,7 @@ impl QuotaEntry {
 }
 
 /// The quotas and logs of one volume.
-pub(super) struct Ledger {
+pub(super) struct VolumeUsage {
     /// The last measurement, adjusted for what the logs have written and deleted since. The total is zero if
     /// the file system does not report a size.
     space: Space,
@@ -122,13 +122,13 @@ pub(super) struct Ledger {
     charge: Charge,
 }
 
-impl Ledger {
+impl VolumeUsage {
     pub fn new(space: Space) -> Self {
         let charge = memory::budget().charge(ChargeKind::Kernel, 0);
         Self { space, size_limit: None, net_written: 0, quotas: BTreeMap::new(), next_id: 0, charge }
     }
 
-    /// Applies a measurement that started when [`Ledger::net_written`] was `written`.
+    /// Applies a measurement that started when [`VolumeUsage::net_written`] was `written`.
     pub fn set_space(&mut self, space: Space, written: i64) {
         let available = space.available.saturating_add_signed(written - self.net_written);
         self.space = Space { available, ..space };
@@ -280,25 +280,25 @@ impl Ledger {
 
     /// Decides on a write. A log within its fair share does not wait for the others to free space unless the
     /// volume is physically full, so the budget can be exceeded until they have done so.
-    pub fn reserve(&mut self, key: LogKey, bytes: u64) -> Admission {
+    pub fn reserve(&mut self, key: LogKey, bytes: u64) -> SpaceGrant {
         self.update(key, |log| log.reserved = 0);
         if self.fits(key, bytes) {
             self.update(key, |log| log.reserved = bytes);
-            return Admission::Granted;
+            return SpaceGrant::Granted;
         }
 
         let limit = self.log_share(key, CLAIMED);
         if bytes > limit || self.is_filled_by_others() {
-            return Admission::Full;
+            return SpaceGrant::Full;
         }
         if self.log(key).map_or(0, |log| log.stored) + bytes > limit || self.must_yield(key, bytes) {
-            return Admission::Evict;
+            return SpaceGrant::Evict;
         }
 
         // The reservation outlasts `Full`, so that the other logs free the space for the next attempt.
         self.update(key, |log| log.reserved = bytes);
         self.request_eviction(key.quota);
-        if self.total(CLAIMED) <= self.physical_capacity() { Admission::Granted } else { Admission::Full }
+        if self.total(CLAIMED) <= self.physical_capacity() { SpaceGrant::Granted } else { SpaceGrant::Full }
     }
 
     /// Returns whether a backlog of scrapes must drop its own data for a write, because the space would
@@ -383,7 +383,7 @@ impl Ledger {
             || volume_is_nearly_full && self.largest_quota(PROJECTED).is_some_and(|id| self.is_protected(id))
     }
 
-    /// Like [`Ledger::needs_backpressure`], for a log that protects only some records.
+    /// Like [`VolumeUsage::needs_backpressure`], for a log that protects only some records.
     pub fn rejects_protected(&self, key: LogKey, unwritten: u64) -> bool {
         let protected = self.quotas.get(&key.quota).map_or(0, QuotaEntry::protected_bytes) + unwritten;
         let displaces_protected = || {

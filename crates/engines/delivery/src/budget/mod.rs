@@ -20,8 +20,8 @@ use parking_lot::{Mutex, MutexGuard};
 use platform::fs::Space;
 use tokio::sync::Notify;
 
-pub(crate) use ledger::Admission;
-use ledger::{CLAIMED, Ledger, LogKey};
+pub(crate) use ledger::SpaceGrant;
+use ledger::{CLAIMED, LogKey, VolumeUsage};
 
 /// Free space is measured at most this often while writes succeed.
 const MEASURE_INTERVAL: Duration = Duration::from_secs(1);
@@ -51,14 +51,14 @@ type MeasureFn = Box<dyn Fn(&Path) -> io::Result<Space> + Send + Sync>;
 /// The budget of one file system.
 struct Volume {
     /// The data path takes this lock, so it is never held during a system call.
-    ledger: Mutex<Ledger>,
+    ledger: Mutex<VolumeUsage>,
     measure: MeasureFn,
     measured_at: Mutex<Instant>,
 }
 
 impl Volume {
     fn new(space: Space, measure: MeasureFn) -> Arc<Self> {
-        let ledger = Mutex::new(Ledger::new(space));
+        let ledger = Mutex::new(VolumeUsage::new(space));
         Arc::new(Self { ledger, measure, measured_at: Mutex::new(Instant::now()) })
     }
 
@@ -146,14 +146,14 @@ impl Quota {
     }
 
     /// Adds a log in `directory` that already has `stored` bytes on disk.
-    pub fn open_account(self: &Arc<Self>, directory: &Path, stored: u64) -> Arc<Account> {
+    pub fn open_account(self: &Arc<Self>, directory: &Path, stored: u64) -> Arc<DiskShare> {
         let eviction_requested = Arc::new(Notify::new());
         let key = self.ledger().add_log(self.id, stored, eviction_requested.clone());
         self.volume.refresh(directory);
-        Arc::new(Account { quota: self.clone(), key, directory: directory.to_owned(), eviction_requested })
+        Arc::new(DiskShare { quota: self.clone(), key, directory: directory.to_owned(), eviction_requested })
     }
 
-    fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    fn ledger(&self) -> MutexGuard<'_, VolumeUsage> {
         self.volume.ledger.lock()
     }
 }
@@ -165,17 +165,17 @@ impl Drop for Quota {
 }
 
 /// One log's part of a [`Quota`].
-pub(crate) struct Account {
+pub(crate) struct DiskShare {
     pub quota: Arc<Quota>,
-    /// Notified when [`Account::must_evict`] may have become true.
+    /// Notified when [`DiskShare::must_evict`] may have become true.
     pub eviction_requested: Arc<Notify>,
     key: LogKey,
     directory: PathBuf,
 }
 
-impl Account {
-    /// Reserves space for a write. The reservation lasts until [`Account::set_stored`]. May block.
-    pub fn reserve(&self, bytes: u64) -> Admission {
+impl DiskShare {
+    /// Reserves space for a write. The reservation lasts until [`DiskShare::set_stored`]. May block.
+    pub fn reserve(&self, bytes: u64) -> SpaceGrant {
         let volume = &self.quota.volume;
         // Data is never dropped because of an outdated measurement.
         if volume.is_stale() || !self.quota.ledger().fits(self.key, bytes) {
@@ -209,7 +209,7 @@ impl Account {
         ledger.needs_backpressure(self.key)
     }
 
-    /// Like [`Account::needs_backpressure`], for a log that protects only some records. `unwritten` of its
+    /// Like [`DiskShare::needs_backpressure`], for a log that protects only some records. `unwritten` of its
     /// `buffered` bytes are about to join those.
     pub fn rejects_protected(&self, buffered: u64, unwritten: u64) -> bool {
         let mut ledger = self.quota.ledger();
@@ -239,7 +239,7 @@ impl Account {
     }
 }
 
-impl Drop for Account {
+impl Drop for DiskShare {
     fn drop(&mut self) {
         self.quota.ledger().remove_log(self.key);
     }

@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use model::Rejection;
+use model::DropCause;
 use model::flow::{Capacity, QueueControl};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::budget::{Account, Quota};
+use crate::budget::{DiskShare, Quota};
 use crate::config::{Config, WhenFull};
 use crate::counters::{Counters, GaugeShare};
 use crate::dead_letters::{DeadLetterStore, DeadLetters};
@@ -63,7 +63,7 @@ pub struct Endpoint<P: Payload> {
     /// In a main queue, the rejected data of all queues.
     pub(crate) dead_letter_store: DeadLetterStore<P>,
     /// The disk budget of the log, while the log is open.
-    account: Weak<Account>,
+    account: Weak<DiskShare>,
     /// See [`Endpoint::reserve_share_of_scrapes`].
     has_scrapes: AtomicBool,
     /// The span of the owning component, because logging can occur in the tasks of other components.
@@ -190,7 +190,7 @@ impl<P: Payload> Endpoint<P> {
 
         if reason == EnqueueError::Full {
             self.report_overflow(rows as u64, None);
-            receipts.reject(&Rejection::overflow("the queue is full"));
+            receipts.reject(&DropCause::overflow("the queue is full"));
             receipts.acknowledge();
         }
     }

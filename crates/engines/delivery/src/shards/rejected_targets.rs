@@ -10,7 +10,7 @@ use crate::payload::Payload;
 use crate::status::INCIDENT_WINDOW;
 
 /// The last rejected scrape of a target.
-struct Rejection {
+struct RejectedScrape {
     at: Instant,
     scrape_time: i64,
     /// Whether another scrape was rejected before. After a crash, any target may have one duplicate.
@@ -19,7 +19,7 @@ struct Rejection {
 
 /// The targets of an endpoint by [`Payload::target`]. Each entry needs a rejected request within [`INCIDENT_WINDOW`].
 #[derive(Default)]
-pub(super) struct RejectedTargets(HashMap<u64, Rejection>);
+pub(super) struct RejectedTargets(HashMap<u64, RejectedScrape>);
 
 impl RejectedTargets {
     /// Records the rejection of a request that begins with `scrape`, and has no other target.
@@ -28,7 +28,7 @@ impl RejectedTargets {
         let previous = self.0.get(&scrape.target());
         let is_repeated = previous.is_some_and(|last| last.is_repeated || last.scrape_time != scrape_time);
 
-        self.0.insert(scrape.target(), Rejection { at: now, scrape_time, is_repeated });
+        self.0.insert(scrape.target(), RejectedScrape { at: now, scrape_time, is_repeated });
     }
 
     /// Returns whether several scrapes of the payload's target were rejected.

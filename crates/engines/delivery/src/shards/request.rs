@@ -1,7 +1,7 @@
 //! A request together with the rows of the lane that it covers.
 
 use hashbrown::HashSet;
-use model::Rejection;
+use model::DropCause;
 use tokio::time::Instant;
 
 use crate::payload::Payload;
@@ -61,7 +61,7 @@ impl<R: Protocol> Request<R> {
 
     /// Passes a failure on to the senders that wait for the receiver's response.
     pub fn reject(&self, status: u16, message: &str) {
-        let rejection = Rejection::new(status, message);
+        let rejection = DropCause::new(status, message);
         let awaited = self.slices.iter().filter(|slice| slice.payload.awaits_response());
         awaited.for_each(|slice| slice.payload.receipts().reject(&rejection));
     }

@@ -28,7 +28,7 @@ pub(crate) fn claim_size(layout: &Layout) -> usize {
 }
 
 /// The temporary memory of one scrape.
-pub(super) struct Admission {
+pub(super) struct ScrapeMemory {
     new_series: Charge,
     buffers: Reservation,
     copy_cost: CopyCost,
@@ -38,7 +38,7 @@ pub(super) struct Admission {
     error: Option<SeriesError>,
 }
 
-impl Admission {
+impl ScrapeMemory {
     pub(super) fn new(budget: &'static Budget, copy_cost: CopyCost) -> Self {
         let new_series = budget.charge(ChargeKind::NewSeries, 0);
         Self { new_series, copy_cost, buffers: budget.empty_reservation(), buffered_bytes: 0, error: None }

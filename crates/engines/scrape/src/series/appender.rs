@@ -8,7 +8,7 @@ use model::stale::NORMAL_NAN_BITS;
 use model::{BucketLimitError, Exemplar, Histogram, InvalidHistogram, MetricType, RowFinder};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::admission::Admission;
+use super::admission::ScrapeMemory;
 use super::columns::{Columns, UNSEEN, UNSEEN_BITS};
 use super::comments::CommentRun;
 use super::error::{SeriesError, truncate};
@@ -46,7 +46,7 @@ pub(super) struct Appender<'a> {
     pub(super) dropped: DroppedCounts,
     /// The memory limit for new series, histograms and exemplars, in bytes.
     pub(super) max_memory: usize,
-    pub(super) admission: Admission,
+    pub(super) admission: ScrapeMemory,
     /// Present once there are more new series than the series limits can admit.
     pub(super) overflow: Option<Box<Overflow>>,
     /// The first breach of the bucket limit.
@@ -65,7 +65,7 @@ impl<'a> Appender<'a> {
 
         Self {
             next: target.body_order.first(),
-            admission: Admission::new(target.claim.budget(), target.copy_cost),
+            admission: ScrapeMemory::new(target.claim.budget(), target.copy_cost),
             target,
             columns,
             timestamp,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use attribution::Account;
+use attribution::CostOwner;
 use bytes::Bytes;
 use error_kind::ClassifiedError;
 use futures_util::future::BoxFuture;
@@ -174,7 +174,7 @@ pub struct ExporterComponent<E: Exporter>(Arc<ActiveExporter<E>>);
 struct ActiveExporter<E> {
     id: String,
     /// Collection runs in the task of the request, but is charged to the exporter.
-    account: Account,
+    account: CostOwner,
     health: HealthCell,
     exporter: ArcSwap<E>,
     errors: Mutex<ExporterErrors>,
@@ -205,7 +205,7 @@ impl<E: Exporter> Component for ExporterComponent<E> {
     fn build(arguments: E::Arguments, setup: &Setup) -> Result<(Self, Exports), BuildError> {
         let active = Arc::new(ActiveExporter {
             id: setup.id().to_owned(),
-            account: Account::current(),
+            account: CostOwner::current(),
             health: setup.health.clone(),
             exporter: ArcSwap::from_pointee(E::new(&arguments, setup)?),
             errors: Mutex::default(),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwapOption;
-use attribution::Account;
+use attribution::CostOwner;
 use model::flow::{Capacity, Consume, CopyCost, Samples, Signal, Visitor};
 use parking_lot::Mutex;
 use syntax::{Capsule, FromValue, ToValue, Value, ValueError};
@@ -63,7 +63,7 @@ pub struct Receiver<S: Signal> {
 struct Slot<S: Signal> {
     owner: Box<str>,
     /// The account of the component that created the slot. Calls into the consumer are charged to it.
-    account: Account,
+    account: CostOwner,
     consumer: ArcSwapOption<Box<dyn Consume<S>>>,
     state: Mutex<SlotState>,
 }
@@ -81,7 +81,7 @@ struct SlotState {
 impl<S: Signal> Slot<S> {
     fn new(owner: Box<str>) -> Self {
         let state = Mutex::new(SlotState { closed_at: Some(Instant::now()), ..SlotState::default() });
-        Self { owner, account: Account::current(), consumer: ArcSwapOption::empty(), state }
+        Self { owner, account: CostOwner::current(), consumer: ArcSwapOption::empty(), state }
     }
 
     fn closed_since(&self) -> Option<Instant> {
@@ -302,11 +302,11 @@ mod tests {
 
     #[test]
     fn calls_into_a_receiver_are_charged_to_its_component() {
-        let (owner, caller) = (Account::named("receiver.owner"), Account::named("receiver.caller"));
+        let (owner, caller) = (CostOwner::named("receiver.owner"), CostOwner::named("receiver.caller"));
         let receiver = owner.scope(|| MetricsReceiver::new("receiver.owner"));
         caller.scope(|| {
-            assert!(receiver.slot.call(|| assert_eq!(Account::current(), owner)));
-            assert_eq!(Account::current(), caller);
+            assert!(receiver.slot.call(|| assert_eq!(CostOwner::current(), owner)));
+            assert_eq!(CostOwner::current(), caller);
         });
     }
 

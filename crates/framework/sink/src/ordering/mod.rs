@@ -18,7 +18,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
-use cluster::{Backlogs, Cluster, Peer, PeerError, QueueId, Rejection, State};
+use cluster::{Backlogs, CallRejection, Cluster, Peer, PeerError, QueueId, State};
 use delivery::{BacklogReport, Endpoint, MAX_ROUND_SOURCES, Payload, Response as ProbeResponse};
 use futures_util::FutureExt as _;
 use model::flow::QueueControl as _;
@@ -309,7 +309,7 @@ impl<P: Payload> Endpoints<P> {
 
     /// Returns the endpoint that corresponds to one on another node. A running one takes precedence over the
     /// stopped one that it has replaced.
-    fn find(&self, address: &Address) -> Result<Arc<BacklogReporter<P>>, Rejection> {
+    fn find(&self, address: &Address) -> Result<Arc<BacklogReporter<P>>, CallRejection> {
         let running = self.find_among(address, BacklogReporter::is_running);
         let reporter = running.or_else(|| self.find_among(address, BacklogReporter::is_reporting));
         reporter.ok_or_else(|| "the node has no such endpoint".into())
@@ -331,7 +331,7 @@ impl<P: Payload> Endpoints<P> {
         candidates.map(|(_, reporter)| reporter).find(|reporter| reporter.destination.key == key)
     }
 
-    fn respond(&self, request: Request) -> Result<Reply, Rejection> {
+    fn respond(&self, request: Request) -> Result<Reply, CallRejection> {
         match request {
             Request::Oldest { sources, .. } | Request::Waiting { sources, .. }
                 if sources.len() > MAX_ROUND_SOURCES =>

@@ -3,7 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
-use cluster::Rejection;
+use cluster::CallRejection;
 use delivery::{Endpoint, LetterBatch, Payload};
 use tokio::time::{Instant, timeout_at};
 use transfer::{Adapter, Peers as _};
@@ -75,7 +75,7 @@ async fn send<P: Payload>(
 }
 
 /// Handles the request of a leaving node.
-pub(super) async fn receive<P: Payload>(queue: &Endpoint<P>, body: Bytes) -> Result<(), Rejection> {
+pub(super) async fn receive<P: Payload>(queue: &Endpoint<P>, body: Bytes) -> Result<(), CallRejection> {
     let decoded = attribution::spawn_blocking(move || transfer::decode_letters(&body)).await;
     let batch = decoded.ok().and_then(Result::ok).ok_or("the dead letters are malformed")?;
 

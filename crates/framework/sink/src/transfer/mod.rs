@@ -19,7 +19,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, QueueId, Rejection};
+use cluster::{CallRejection, Cluster, QueueId};
 use component::Setup;
 use delivery::{Delivery, DrainResult, Endpoint, FINAL_RESPONSE_TIMEOUT, Payload, Undelivered};
 use parking_lot::Mutex;
@@ -171,7 +171,7 @@ async fn receive<P: Payload>(
     transfers: Weak<Transfers<P>>,
     key: EndpointKey,
     frame: Bytes,
-) -> Result<Reply, Rejection> {
+) -> Result<Reply, CallRejection> {
     let transfers = transfers.upgrade().ok_or("the component has stopped")?;
     let endpoint = transfers.registry.lock().endpoints.iter().rfind(|endpoint| endpoint.key == key).cloned();
     let endpoint = endpoint.ok_or("the component has no such endpoint on this node")?;
@@ -184,7 +184,7 @@ async fn pass_frame<P: Payload>(
     name: &str,
     receiver: Arc<Receiver<P>>,
     frame: Bytes,
-) -> Result<Reply, Rejection> {
+) -> Result<Reply, CallRejection> {
     let result = receiver.receive(frame).await;
 
     if let Err(error @ ReceiveError::Malformed) = result {

@@ -4,7 +4,7 @@
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use cluster::Rejection;
+use cluster::CallRejection;
 use delivery::{DrainResult, Endpoint, Payload, Undelivered};
 use transfer::{Receiver, Reply, Router};
 
@@ -57,7 +57,7 @@ async fn receive<P: Payload>(
     transfers: Weak<Transfers<P>>,
     key: EndpointKey,
     frame: Bytes,
-) -> Result<Reply, Rejection> {
+) -> Result<Reply, CallRejection> {
     let transfers = transfers.upgrade().ok_or("the component has stopped")?;
 
     // The receiver of the oldest endpoint has seen the earlier frames of a stream, even if backends were

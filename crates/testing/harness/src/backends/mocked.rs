@@ -7,7 +7,7 @@ use loadtest::local_cluster::metric_sum;
 use loadtest::receiver::{FaultDuration, InjectedFailure};
 use parking_lot::Mutex;
 use rig::backends::{BackendMock, Intake, PROFILES, Profile, Quota, RejectionCause, Store};
-use rig::reference::{Installation, Ledger, Manifest, Source};
+use rig::reference::{ArrivalLog, Installation, Manifest, Source};
 
 use super::extra_target::{ExtraTarget, INVALID_METRIC, VALID_METRICS};
 use super::page::Recipe;
@@ -32,7 +32,7 @@ pub enum Outage {
 /// What the backend has stored.
 #[derive(Default)]
 struct Storage {
-    ledger: Ledger,
+    ledger: ArrivalLog,
     /// The metrics of the extra target, which the ledger ignores.
     extra_metrics: Mutex<BTreeSet<&'static str>>,
 }

@@ -75,7 +75,7 @@ struct State {
 }
 
 /// A request of which nothing is stored.
-struct Rejection {
+struct RejectedRequest {
     cause: RejectionCause,
     response: Response<Bytes>,
 }
@@ -146,16 +146,20 @@ impl Shared {
         }
 
         let mut state = self.state.lock();
-        self.ingest(request, &mut state).unwrap_or_else(|Rejection { cause, response }| {
+        self.ingest(request, &mut state).unwrap_or_else(|RejectedRequest { cause, response }| {
             *state.violations.rejected_requests.entry(cause).or_default() += 1;
             response
         })
     }
 
-    fn ingest(&self, request: &Request<Bytes>, state: &mut State) -> Result<Response<Bytes>, Rejection> {
+    fn ingest(
+        &self,
+        request: &Request<Bytes>,
+        state: &mut State,
+    ) -> Result<Response<Bytes>, RejectedRequest> {
         let url = request.uri().path().trim_start_matches('/');
         let Some(index) = self.profile.intakes.iter().position(|intake| intake.url == url) else {
-            return Err(Rejection { cause: RejectionCause::Url, response: text(404, "not found") });
+            return Err(RejectedRequest { cause: RejectionCause::Url, response: text(404, "not found") });
         };
         let intake = &self.profile.intakes[index];
         let (limiter, validator) = &mut state.intakes[index];
@@ -163,15 +167,15 @@ impl Shared {
         if let Some(rule) = intake.authentication.iter().find(|rule| !rule.requires.is_in(request.headers()))
         {
             let response = reply(intake, rule.otherwise, 0);
-            return Err(Rejection { cause: RejectionCause::Credentials, response });
+            return Err(RejectedRequest { cause: RejectionCause::Credentials, response });
         }
 
         let (body, size) = decode(intake, request)?;
         limiter
             .admit(size, state.quota, Instant::now())
-            .map_err(|excess| Rejection::of_excess(intake, excess))?;
+            .map_err(|excess| RejectedRequest::of_excess(intake, excess))?;
 
-        let validated = validator.validate(intake, &body).map_err(Rejection::malformed)?;
+        let validated = validator.validate(intake, &body).map_err(RejectedRequest::malformed)?;
         let response = match validated.reply {
             Some(otherwise) => reply(intake, otherwise, validated.invalid.len() as u64),
             None => success(intake),
@@ -179,9 +183,9 @@ impl Shared {
         state.record(validated.invalid);
 
         if matches!(validated.reply, Some(Reply::Error(..))) {
-            return Err(Rejection { cause: RejectionCause::Content, response });
+            return Err(RejectedRequest { cause: RejectionCause::Content, response });
         }
-        (self.store)(intake.protocol, &validated.request).map_err(Rejection::malformed)?;
+        (self.store)(intake.protocol, &validated.request).map_err(RejectedRequest::malformed)?;
         Ok(response)
     }
 }
@@ -198,7 +202,7 @@ impl State {
     }
 }
 
-impl Rejection {
+impl RejectedRequest {
     fn malformed(error: impl std::fmt::Display) -> Self {
         Self { cause: RejectionCause::Content, response: text(400, &error.to_string()) }
     }
@@ -213,13 +217,13 @@ impl Rejection {
 }
 
 /// Returns the decompressed body of a request, and its size.
-fn decode(intake: &Intake, request: &Request<Bytes>) -> Result<(Vec<u8>, RequestSize), Rejection> {
+fn decode(intake: &Intake, request: &Request<Bytes>) -> Result<(Vec<u8>, RequestSize), RejectedRequest> {
     let encoding = request.headers().get(header::CONTENT_ENCODING).and_then(|value| value.to_str().ok());
     let body = items::decode(intake.protocol, encoding.unwrap_or_default(), request.body())
-        .map_err(Rejection::malformed)?;
+        .map_err(RejectedRequest::malformed)?;
 
     let size = RequestSize {
-        items: items::count(intake.protocol, &body).map_err(Rejection::malformed)?,
+        items: items::count(intake.protocol, &body).map_err(RejectedRequest::malformed)?,
         wire_bytes: request.body().len() as u64,
         decoded_bytes: body.len() as u64,
     };

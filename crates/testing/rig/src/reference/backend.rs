@@ -11,7 +11,7 @@ use loadtest::receiver::{Endpoint, Faults};
 use process_kit::http::{Buffered, LOOPBACK, Server};
 
 use super::decode::Protocol;
-use super::ledger::Ledger;
+use super::ledger::ArrivalLog;
 
 /// Serves the [`super::Arrivals`] as JSON, for a check that runs in another process.
 pub const ARRIVALS_PATH: &str = "/arrivals";
@@ -23,7 +23,7 @@ pub struct Backend {
 }
 
 struct Routes {
-    ledger: Arc<Ledger>,
+    ledger: Arc<ArrivalLog>,
     /// In the order of [`Protocol::ALL`].
     endpoints: [Endpoint; Protocol::ALL.len()],
 }
@@ -33,7 +33,7 @@ impl Backend {
     ///
     /// # Errors
     /// Fails if no port can be bound.
-    pub async fn start(ledger: Arc<Ledger>) -> io::Result<Self> {
+    pub async fn start(ledger: Arc<ArrivalLog>) -> io::Result<Self> {
         Self::listen(LOOPBACK, ledger).await
     }
 
@@ -41,7 +41,7 @@ impl Backend {
     ///
     /// # Errors
     /// Fails if the address cannot be bound.
-    pub async fn listen(address: SocketAddr, ledger: Arc<Ledger>) -> io::Result<Self> {
+    pub async fn listen(address: SocketAddr, ledger: Arc<ArrivalLog>) -> io::Result<Self> {
         let endpoints = Protocol::ALL.map(|protocol| Endpoint::new(ledger.handler(protocol)));
         let routes = Arc::new(Routes { ledger, endpoints });
 

@@ -23,9 +23,9 @@ const GZIP_MAGIC: [u8; 2] = [0x1f, 0x8b];
 
 /// Records the fleet's items that one destination has stored.
 #[derive(Debug, Default)]
-pub struct Ledger(Mutex<Arrivals>);
+pub struct ArrivalLog(Mutex<Arrivals>);
 
-impl Ledger {
+impl ArrivalLog {
     /// Stores a decompressed request. Items that are not the fleet's, such as `up`, are ignored.
     ///
     /// # Errors
@@ -66,7 +66,7 @@ impl Ledger {
 }
 
 struct LedgerHandler {
-    ledger: Arc<Ledger>,
+    ledger: Arc<ArrivalLog>,
     protocol: Protocol,
 }
 

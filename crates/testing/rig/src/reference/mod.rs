@@ -1,7 +1,7 @@
 //! The reference installation: three collectors in the layout of Grafana's k8s-monitoring chart, a fleet
 //! whose items name their origin, and a check that each item arrives once with the labels of its own pod.
 //!
-//! The fleet lists what it has emitted in a [`Manifest`], each destination stores into a [`Ledger`], and a
+//! The fleet lists what it has emitted in a [`Manifest`], each destination stores into a [`ArrivalLog`], and a
 //! [`Report`] compares the two. See `docs/development/system-tests.md#the-reference-installation`.
 
 mod application;
@@ -31,6 +31,6 @@ pub use fleet::FleetOptions;
 pub(crate) use fleet::StartedPod;
 pub use installation::{Installation, InstallationError, InstallationOptions};
 pub use item::{EXPORTED_METRIC, PodOrigin, SCRAPED_METRIC, Source};
-pub use ledger::Ledger;
+pub use ledger::ArrivalLog;
 pub use manifest::Manifest;
 pub use report::{Counts, Report};

@@ -113,8 +113,8 @@ fn export(signal: Kind, round: u64, stored: [&str; 3]) -> Vec<u8> {
     request
 }
 
-fn ledger_with(protocol: Protocol, rounds: impl IntoIterator<Item = u64>) -> Ledger {
-    let ledger = Ledger::default();
+fn ledger_with(protocol: Protocol, rounds: impl IntoIterator<Item = u64>) -> ArrivalLog {
+    let ledger = ArrivalLog::default();
     for round in rounds {
         ledger.accept(protocol, &request(protocol, round, OWN)).unwrap();
     }
@@ -183,7 +183,7 @@ fn wrong_or_absent_namespace_service_or_pod_fails() {
 #[test]
 fn modified_line_or_value_fails() {
     let line = format_line(&origin(), Source::LogFile, Position { round: 0, index: 0 });
-    let ledger = Ledger::default();
+    let ledger = ArrivalLog::default();
     ledger.accept(Protocol::LokiPush, &lines([line.clone(), line.replace("GET", "PUT")], OWN)).unwrap();
     ledger.accept(Protocol::RemoteWrite, &samples(0.5, OWN)).unwrap();
 
@@ -206,7 +206,7 @@ fn staleness_markers_and_foreign_lines_are_ignored() {
 
 #[test]
 fn run_without_items_fails() {
-    let ledger = Ledger::default();
+    let ledger = ArrivalLog::default();
 
     assert_eq!(ledger.report(&Manifest::default()).findings, ["the manifest is empty"]);
     assert_eq!(
@@ -274,7 +274,7 @@ fn handler_accepts_gzip_and_rejects_a_truncated_request() {
     encoder.write_all(&request(protocol, 0, OWN)).unwrap();
     let compressed = encoder.finish().unwrap();
 
-    let ledger = Arc::new(Ledger::default());
+    let ledger = Arc::new(ArrivalLog::default());
     assert!(ledger.handler(protocol).accept(&compressed[..compressed.len() / 2], 0).is_err());
     ledger.handler(protocol).accept(&compressed, 0).unwrap();
     assert!(ledger.report(&manifest(Source::OtlpTraces, 1)).passed());

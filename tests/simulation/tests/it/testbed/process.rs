@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use component::{Registration, Replicas, Services, Stability};
-use lifecycle::{Admission, Shutdown};
+use lifecycle::{JoinGate, Shutdown};
 use parking_lot::Mutex;
 use rig::chaos::StepError;
 use runtime::{Controller, Source};
@@ -85,10 +85,10 @@ impl<U: scrape::fetch::Transport + sink::Transport + 'static> Process<U> {
         Ok(process)
     }
 
-    fn admission(&self) -> Admission {
+    fn admission(&self) -> JoinGate {
         let waiting_reason = self.waiting_reason.clone();
 
-        Admission {
+        JoinGate {
             controller: self.controller.clone(),
             cluster: self.cluster.clone(),
             on_waiting: Arc::new(move |reason| *waiting_reason.lock() = reason),

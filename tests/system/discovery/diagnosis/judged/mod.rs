@@ -13,7 +13,8 @@ use harness::{TIMEOUT, collector_binary, get, wait_until};
 use loadtest::local_cluster::Node;
 use questions::Question;
 use rig::reference::{
-    Backend, Destination, FaultPlan, FleetOptions, Installation, InstallationOptions, Ledger, Role, Source,
+    ArrivalLog, Backend, Destination, FaultPlan, FleetOptions, Installation, InstallationOptions, Role,
+    Source,
 };
 use score::Score;
 use serde_json::Value;
@@ -41,7 +42,7 @@ fn fleet() -> FleetOptions {
 }
 
 /// Lists the sources that have arrived despite a fault, or that are missing without one.
-fn deviations(plan: &FaultPlan, ledger: &Ledger) -> Vec<String> {
+fn deviations(plan: &FaultPlan, ledger: &ArrivalLog) -> Vec<String> {
     let mut deviations = Vec::new();
     for pod in plan.pods() {
         for source in Source::ALL {
@@ -72,7 +73,7 @@ async fn results_agree_with_what_the_receiver_has_stored() {
     let plan = FaultPlan::random(&fleet);
     let questions = questions::random(fleet.seed, plan.pods());
 
-    let ledger = Arc::new(Ledger::default());
+    let ledger = Arc::new(ArrivalLog::default());
     let backend = Backend::start(ledger.clone()).await.unwrap();
     let defaults =
         InstallationOptions::new(collector_binary(), vec![Destination::prometheus_and_loki(&backend.url())]);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use diagnosis::report::{Outcome, Step};
-use rig::reference::{Fault, Ledger};
+use rig::reference::{ArrivalLog, Fault};
 
 use super::questions::Question;
 
@@ -19,7 +19,7 @@ enum Stored {
 }
 
 impl Stored {
-    fn read(question: &Question<'_>, ledger: &Ledger) -> Self {
+    fn read(question: &Question<'_>, ledger: &ArrivalLog) -> Self {
         match question.pods.iter().filter(|pod| ledger.has_stored(&pod.origin(), question.source)).count() {
             _ if question.pods.is_empty() => Self::NoSource,
             0 => Self::Nothing,
@@ -58,7 +58,7 @@ pub struct Score {
 }
 
 impl Score {
-    pub fn add(&mut self, question: &Question<'_>, result: &Step, ledger: &Ledger) {
+    pub fn add(&mut self, question: &Question<'_>, result: &Step, ledger: &ArrivalLog) {
         let stored = Stored::read(question, ledger);
         let faults = question.pods.iter().filter_map(|pod| pod.faults.get(&question.source).copied());
         let faults = BTreeSet::from_iter(faults);

@@ -95,13 +95,13 @@ pub(crate) struct Report {
 
 /// Why there is no report.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Rejection {
+pub(crate) enum ReportFailure {
     UnknownComponent,
     Busy,
 }
 
-impl Rejection {
-    /// The message for [`Rejection::Busy`].
+impl ReportFailure {
+    /// The message for [`ReportFailure::Busy`].
     pub const BUSY: &str = "Other playground requests are still running. Try again.";
 }
 
@@ -120,10 +120,10 @@ pub(crate) async fn evaluate(
     let response = async move {
         match run(&api, &id, &experiment).await {
             Ok(report) => axum::Json(success(json!(report), Vec::new())).into_response(),
-            Err(Rejection::Busy) => {
-                error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", Rejection::BUSY)
+            Err(ReportFailure::Busy) => {
+                error_response(StatusCode::SERVICE_UNAVAILABLE, "unavailable", ReportFailure::BUSY)
             }
-            Err(Rejection::UnknownComponent) => {
+            Err(ReportFailure::UnknownComponent) => {
                 let error =
                     format!("{id:?} is not a running discovery.relabel, prometheus.relabel or loki.relabel");
                 error_response(StatusCode::NOT_FOUND, "not_found", &error)
@@ -134,14 +134,14 @@ pub(crate) async fn evaluate(
 }
 
 /// Runs an experiment. It blocks the thread for up to a few seconds.
-pub(crate) async fn run(api: &Api, id: &str, experiment: &Experiment) -> Result<Report, Rejection> {
+pub(crate) async fn run(api: &Api, id: &str, experiment: &Experiment) -> Result<Report, ReportFailure> {
     let components = api.controller.components();
-    let component = components.iter().find(|info| info.id == id).ok_or(Rejection::UnknownComponent)?;
-    let kind = InputKind::of_component(&component.name).ok_or(Rejection::UnknownComponent)?;
-    let running = origin::exported_rules(&api.controller, id).ok_or(Rejection::UnknownComponent)?;
+    let component = components.iter().find(|info| info.id == id).ok_or(ReportFailure::UnknownComponent)?;
+    let kind = InputKind::of_component(&component.name).ok_or(ReportFailure::UnknownComponent)?;
+    let running = origin::exported_rules(&api.controller, id).ok_or(ReportFailure::UnknownComponent)?;
 
     let Ok(Ok(_permit)) = tokio::time::timeout(QUEUE_TIMEOUT, EVALUATIONS.acquire()).await else {
-        return Err(Rejection::Busy);
+        return Err(ReportFailure::Busy);
     };
 
     let deadline = Instant::now() + TIME_LIMIT;

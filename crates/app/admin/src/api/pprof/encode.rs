@@ -226,7 +226,7 @@ fn is_allocator_function(name: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use attribution::Account;
+    use attribution::CostOwner;
 
     use super::*;
 
@@ -240,8 +240,11 @@ mod tests {
             duration: Duration::ZERO,
             comment: None,
             samples: vec![
-                (Stack { account: Account::named("loki.write.a"), frames: vec![1, 5, 6, 2, 3, 4] }, vec![7]),
-                (Stack { account: Account::UNATTRIBUTED, frames: Vec::new() }, vec![9]),
+                (
+                    Stack { account: CostOwner::named("loki.write.a"), frames: vec![1, 5, 6, 2, 3, 4] },
+                    vec![7],
+                ),
+                (Stack { account: CostOwner::UNATTRIBUTED, frames: Vec::new() }, vec![9]),
             ],
         };
         let names = [

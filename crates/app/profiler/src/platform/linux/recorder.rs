@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::time::{Duration, Instant};
 
-use attribution::Account;
+use attribution::CostOwner;
 
 use super::signal::{DROPPED_NANOS, IS_RECORDING, IS_SAMPLING, Registers, SNAPSHOTS, Snapshot};
 use super::unwind::Unwinder;
@@ -80,7 +80,8 @@ pub fn cpu_profile(
     }
     let dropped = DROPPED_NANOS.load(Relaxed);
     if dropped > 0 {
-        let sample = profile.entry(Stack { account: Account::UNATTRIBUTED, frames: Vec::new() }).or_default();
+        let sample =
+            profile.entry(Stack { account: CostOwner::UNATTRIBUTED, frames: Vec::new() }).or_default();
         sample.count += dropped.div_ceil(CPU_PERIOD.as_nanos() as u64);
         sample.nanos += dropped;
     }

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::{io, mem, ptr};
 
-use attribution::Account;
+use attribution::CostOwner;
 
 use crate::CPU_PERIOD;
 
@@ -44,7 +44,7 @@ pub struct Registers {
 pub struct Snapshot {
     /// `None` if the snapshot is unused.
     pub registers: Option<Registers>,
-    pub account: Account,
+    pub account: CostOwner,
     pub nanos: u64,
     /// The memory from the stack pointer upwards. Empty unless a profile is being recorded.
     pub buffer: Vec<u8>,
@@ -54,7 +54,7 @@ pub struct Snapshot {
 
 impl Snapshot {
     pub const fn new() -> Self {
-        Self { registers: None, account: Account::UNATTRIBUTED, nanos: 0, buffer: Vec::new(), length: 0 }
+        Self { registers: None, account: CostOwner::UNATTRIBUTED, nanos: 0, buffer: Vec::new(), length: 0 }
     }
 }
 
@@ -114,7 +114,7 @@ pub fn used_stack(stack_pointer: u64) -> Option<Range<u64>> {
 extern "C" fn handle_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     // SAFETY: the location of `errno` is valid for the lifetime of the thread.
     let errno = unsafe { *libc::__errno_location() };
-    let (account, nanos) = (Account::current(), nanos_since_last_sample());
+    let (account, nanos) = (CostOwner::current(), nanos_since_last_sample());
     account.record_cpu(nanos);
     if IS_RECORDING.load(Relaxed) {
         // SAFETY: with `SA_SIGINFO`, the kernel passes the context of the interrupted thread. Only its
@@ -143,7 +143,7 @@ fn nanos_since_last_sample() -> u64 {
     }
 }
 
-fn take_snapshot(registers: Registers, account: Account, nanos: u64) {
+fn take_snapshot(registers: Registers, account: CostOwner, nanos: u64) {
     let unused =
         SNAPSHOTS.iter().find_map(|slot| slot.try_lock().ok().filter(|slot| slot.registers.is_none()));
     let Some(mut snapshot) = unused else {

@@ -151,7 +151,7 @@ impl RemoteLog for JournalLog {
                 let _ = batches.blocking_send(Err(error)); // the receiver may be gone
             }
         };
-        let account = attribution::Account::current();
+        let account = attribution::CostOwner::current();
         thread
             .spawn(move || account.scope(read))
             .map_err(|error| format!("failed to start the journal reader thread: {error}"))?;

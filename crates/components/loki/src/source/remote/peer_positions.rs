@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use cluster::{Cluster, Json, Peer, PeerCall, PeerError, Rejection};
+use cluster::{CallRejection, Cluster, Json, Peer, PeerCall, PeerError};
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -192,6 +192,6 @@ fn report(
     store: &Weak<Mutex<PositionStore>>,
     known: Option<Revision>,
     names: LogNames,
-) -> Result<PositionReport, Rejection> {
+) -> Result<PositionReport, CallRejection> {
     Ok(store.upgrade().ok_or("the component has stopped")?.lock().report(known, names))
 }

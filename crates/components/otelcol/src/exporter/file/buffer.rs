@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use model::Rejection;
+use model::DropCause;
 use model::flow::{Capacity, Consume, QueueControl, Signal as _, Visitor};
 use otlp::{Kind, Otlp, Telemetry};
 use parking_lot::Mutex;
@@ -97,7 +97,7 @@ impl Buffer {
 
 /// Drops telemetry without making its source rewind. A client that waits for the result gets 503.
 pub(super) fn reject(telemetry: Telemetry, cause: &str) {
-    let rejection = Rejection::overflow(cause);
+    let rejection = DropCause::overflow(cause);
     telemetry.parts().iter().for_each(|part| part.receipt.reject(&rejection));
     Otlp::acknowledge(telemetry);
 }

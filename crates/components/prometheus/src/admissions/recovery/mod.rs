@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, PeerCall, PeerError, Rejection, RequestOf, ResponseOf};
+use cluster::{CallRejection, Cluster, PeerCall, PeerError, RequestOf, ResponseOf};
 use component::Setup;
 use model::source_state::SourceId;
 use tokio::runtime::Handle;
@@ -74,7 +74,7 @@ impl Member {
     fn serve<C: PeerCall>(
         self: &Arc<Self>,
         call: &C,
-        respond: impl Fn(&Self, RequestOf<C>) -> Result<ResponseOf<C>, Rejection> + Send + Sync + 'static,
+        respond: impl Fn(&Self, RequestOf<C>) -> Result<ResponseOf<C>, CallRejection> + Send + Sync + 'static,
     ) {
         let weak = Arc::downgrade(self);
         self.cluster.calls().serve_blocking(call, &Handle::current(), move |request| {
@@ -88,7 +88,7 @@ impl Member {
         offered
     }
 
-    fn accept_records(&self, records: &[Record]) -> Result<(), Rejection> {
+    fn accept_records(&self, records: &[Record]) -> Result<(), CallRejection> {
         let restored = records.iter().try_for_each(|record| self.admissions.restore(record));
         restored.ok_or_else(|| "a record is malformed".into())
     }

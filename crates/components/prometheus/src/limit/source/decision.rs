@@ -9,7 +9,7 @@ use model::{Batch, SeriesRef, SlotPart};
 use scrape::series::{group_hash, is_report_series};
 
 use super::{AdmittedSeries, LastSample, SERIES_BYTES, Source};
-use crate::limit::accounts::Account;
+use crate::limit::accounts::BudgetUsage;
 use crate::limit::holders::SeriesId;
 use crate::limit::limiter::Limiter;
 use crate::limit::peer_series::PeerSeries;
@@ -48,7 +48,7 @@ struct Candidates<'a> {
 }
 
 impl<'a> Candidates<'a> {
-    fn add(&mut self, row: &Row<'a>, account: &Arc<Account>, batch: &Batch) {
+    fn add(&mut self, row: &Row<'a>, account: &Arc<BudgetUsage>, batch: &Batch) {
         let &Row { series, value, hash, plan, .. } = row;
         let rank = batch.layout.ranks().map(|ranks| ranks[row.in_batch]);
 
@@ -81,7 +81,7 @@ struct Decision<'a> {
     /// The series that other nodes have admitted, if the batch is pushed.
     peer_series: Option<Arc<PeerSeries>>,
     candidates: Candidates<'a>,
-    accounts: HashMap<&'a str, Arc<Account>>,
+    accounts: HashMap<&'a str, Arc<BudgetUsage>>,
     /// The generated series whose staleness marker has been found.
     ended_reports: HashSet<&'a str>,
     /// The index of each plan that is decided again, with the rows that it had rejected.

@@ -11,12 +11,12 @@ use model::Batch;
 use model::source_state::SourceId;
 use model::stale::is_stale;
 
-use super::accounts::{Account, ExcessCounts};
+use super::accounts::{BudgetUsage, ExcessCounts};
 use super::holders::SeriesId;
 use super::limiter::Limiter;
 use super::own_series::{Funding, OwnSeries};
 use super::permissions::Permissions;
-use super::plan::{Plan, Rejection, rejection};
+use super::plan::{Plan, RowRemoval, rejection};
 use super::state::SeriesList;
 use super::target_tag::TargetTag;
 use crate::reach::Reach;
@@ -32,7 +32,7 @@ const DEFAULT_INTERVAL_MS: u64 = 60_000;
 const DEPARTURE_INTERVALS: u64 = 3;
 
 struct AdmittedSeries {
-    account: Arc<Account>,
+    account: Arc<BudgetUsage>,
     /// The time of its last sample, unless a plan that contains the series has a later one.
     last_seen: u64,
     last_sample: LastSample,
@@ -54,7 +54,7 @@ impl LastSample {
 }
 
 impl AdmittedSeries {
-    fn new(account: &Arc<Account>, target: TargetTag, last_sample: LastSample, now: u64) -> Self {
+    fn new(account: &Arc<BudgetUsage>, target: TargetTag, last_sample: LastSample, now: u64) -> Self {
         Self { account: account.clone(), last_seen: now, last_sample, target }
     }
 }
@@ -208,7 +208,7 @@ impl Source {
         limiter: &Limiter,
         is_enforced: bool,
         now: u64,
-    ) -> Option<Rejection> {
+    ) -> Option<RowRemoval> {
         let is_assigned = batch.slot.is_some_and(|slot| slot.is_assigned);
         self.placement = if is_assigned { Placement::Assigned } else { Placement::Local };
         self.activity = Activity::Active { last_seen: now };
@@ -275,17 +275,17 @@ impl Source {
         let was_active = matches!(self.activity, Activity::Active { .. });
         self.activity = Activity::Silent { last_check: now };
 
-        self.release_where(Account::release_if_shared);
+        self.release_where(BudgetUsage::release_if_shared);
         was_active && !self.series.is_empty()
     }
 
     /// Releases the series of the pods whose loans are revoked. Their next batch decides on them again.
     pub(super) fn release_revoked(&mut self) {
-        self.release_where(Account::release_if_revoked);
+        self.release_where(BudgetUsage::release_if_revoked);
     }
 
     /// Removes the series whose hold `release` ends.
-    fn release_where(&mut self, release: fn(&Account, SeriesId) -> bool) {
+    fn release_where(&mut self, release: fn(&BudgetUsage, SeriesId) -> bool) {
         let held = self.series.len();
         self.series.retain(|hash, admitted| !release(&admitted.account, SeriesId::new(*hash, self.replica)));
 
@@ -403,7 +403,7 @@ impl Source {
     /// Adds series that another node admitted.
     pub(super) fn adopt(
         &mut self,
-        account: &Arc<Account>,
+        account: &Arc<BudgetUsage>,
         target: TargetTag,
         hashes: impl Iterator<Item = u64>,
         now: u64,

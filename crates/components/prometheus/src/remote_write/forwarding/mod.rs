@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, UNIX_EPOCH};
 
 use bytes::Bytes;
-use cluster::{Cluster, Peer, Rejection, State};
+use cluster::{CallRejection, Cluster, Peer, State};
 use model::Batch;
 use model::Receipt;
 use model::flow::{Capacity, Consume, Downstream as _, Samples, Signal as _, Visitor};
@@ -315,7 +315,7 @@ async fn receive(
     receiver: Weak<Receiver<QueuedBatch>>,
     own_group: Option<u64>,
     frame: Frame,
-) -> Result<Bytes, Rejection> {
+) -> Result<Bytes, CallRejection> {
     let receiver = receiver.upgrade().ok_or("the component has stopped")?;
     if own_group != Some(frame.group) {
         return Err("the component writes to another destination".into());

@@ -6,7 +6,7 @@
 use std::io;
 
 use super::Log;
-use crate::budget::Admission;
+use crate::budget::SpaceGrant;
 use crate::files;
 use crate::payload::{Codec, Payload};
 use crate::spool::damage::Losses;
@@ -20,9 +20,9 @@ impl<P: Payload> Log<P> {
     pub(super) fn reserve(&mut self, bytes: u64, losses: &mut Losses) -> io::Result<()> {
         loop {
             match self.account.reserve(bytes) {
-                Admission::Granted => return Ok(()),
-                Admission::Evict if self.has_segments() => self.evict_once(losses)?,
-                Admission::Evict | Admission::Full => return Err(platform::fs::storage_full_error()),
+                SpaceGrant::Granted => return Ok(()),
+                SpaceGrant::Evict if self.has_segments() => self.evict_once(losses)?,
+                SpaceGrant::Evict | SpaceGrant::Full => return Err(platform::fs::storage_full_error()),
             }
         }
     }

@@ -20,7 +20,7 @@ use super::damage::Losses;
 use super::directory::LockedDirectory;
 use super::segment::{LogPosition, Reader, Segment, Writer};
 use super::state_files::{load_acknowledged, load_checkpoint, save_acknowledged, save_checkpoint};
-use crate::budget::{Account, Quota};
+use crate::budget::{DiskShare, Quota};
 use crate::files;
 use crate::payload::Payload;
 use crate::queue::DiskBacklog;
@@ -41,7 +41,7 @@ const REPLACE_BYTES: u64 = 1 << 20;
 pub struct Log<P: Payload> {
     directory: LockedDirectory,
     /// This log's part of the quota.
-    pub(crate) account: Arc<Account>,
+    pub(crate) account: Arc<DiskShare>,
     /// The first record that may not survive a power loss.
     unsynced_from: Option<u64>,
     /// Oldest first.

@@ -14,7 +14,7 @@ use prometheus::{
 use crate::series::{DroppedCounts, SampleCounts};
 use jobs::JobFamilies;
 pub use jobs::{JobMetrics, omitted_targets};
-use self_metrics::{Account, AccountEntry, LossCause, items};
+use self_metrics::{AccountEntry, ItemTotals, LossCause, items};
 pub use summary::Summaries;
 
 /// The buckets of Prometheus' classic `*_length_histogram_seconds` metrics.
@@ -58,7 +58,7 @@ pub struct Metrics {
 
 impl Metrics {
     /// Adds what successful scrapes drop to `account`. Full queues count their own losses.
-    pub fn track_losses(&self, account: &Account) {
+    pub fn track_losses(&self, account: &ItemTotals) {
         for (counter, items, cause) in [
             (&self.duplicates, items::SAMPLES, LossCause::Timestamp),
             (&self.out_of_order, items::SAMPLES, LossCause::Timestamp),

@@ -22,7 +22,7 @@ use process_kit::port::PortReservation;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-use records::Ledger;
+use records::RecordStates;
 use sender::Sender;
 
 /// The maximum number of records per second. The verifier keeps one bit per record.
@@ -39,7 +39,7 @@ pub(super) struct OtlpFlow {
     ports: Vec<PortReservation>,
     /// The number of nodes, including those that join later.
     all_nodes: usize,
-    ledger: Arc<Ledger>,
+    ledger: Arc<RecordStates>,
     receiver: Receiver,
     stop: Arc<AtomicBool>,
     senders: Mutex<JoinSet<()>>,
@@ -47,7 +47,7 @@ pub(super) struct OtlpFlow {
 
 impl OtlpFlow {
     pub(super) async fn new(scenario: &Scenario, rate: u64) -> io::Result<Self> {
-        let ledger = Arc::new(Ledger::new(scenario.nodes()));
+        let ledger = Arc::new(RecordStates::new(scenario.nodes()));
         let receiver = Receiver::start(ledger.clone()).await?;
         let reservations =
             (0..scenario.nodes()).map(|_| PortReservation::reserve()).collect::<Result<Vec<_>, _>>()?;

@@ -64,9 +64,9 @@ struct State {
 
 /// The state of all records. It is also the handler of the receiver.
 #[derive(Debug)]
-pub(super) struct Ledger(Mutex<State>);
+pub(super) struct RecordStates(Mutex<State>);
 
-impl Ledger {
+impl RecordStates {
     pub(super) fn new(streams: usize) -> Self {
         Self(Mutex::new(State { streams: vec![Stream::default(); streams], ..State::default() }))
     }
@@ -111,7 +111,7 @@ impl Ledger {
     }
 }
 
-impl WriteHandler for Ledger {
+impl WriteHandler for RecordStates {
     fn path(&self) -> &'static str {
         "/v1/logs"
     }
@@ -152,7 +152,7 @@ mod tests {
 
     #[test]
     fn counts_lost_duplicate_and_unrecognized_records() {
-        let ledger = Ledger::new(2);
+        let ledger = RecordStates::new(2);
         assert_eq!(ledger.allocate(1, 100), 0..100);
         ledger.acknowledge(1);
         ledger.accept(&encode(1, 0..70), 0).unwrap();
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn request_that_is_never_acknowledged_fails_the_run() {
-        let ledger = Ledger::new(1);
+        let ledger = RecordStates::new(1);
         ledger.accept(&encode(0, ledger.allocate(0, 5)), 0).unwrap();
         ledger.acknowledge(0);
         ledger.allocate(0, 5);

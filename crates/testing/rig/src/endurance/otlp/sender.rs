@@ -12,7 +12,7 @@ use hyper_util::rt::TokioExecutor;
 use loadtest::local_cluster::Node;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 
-use super::records::{Ledger, encode};
+use super::records::{RecordStates, encode};
 
 const REQUESTS_PER_SECOND: u64 = 5;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -25,7 +25,7 @@ pub(super) struct Sender {
     pub(super) stream: usize,
     /// Records per second. At least 1.
     pub(super) rate: u64,
-    pub(super) ledger: Arc<Ledger>,
+    pub(super) ledger: Arc<RecordStates>,
     pub(super) stop: Arc<AtomicBool>,
 }
 

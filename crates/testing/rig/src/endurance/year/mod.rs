@@ -17,7 +17,7 @@ use process_kit::http::FetchError;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::reference::{
-    Backend, FleetOptions, Installation, InstallationError, InstallationOptions, Ledger, Role,
+    ArrivalLog, Backend, FleetOptions, Installation, InstallationError, InstallationOptions, Role,
 };
 pub use events::Events;
 use events::Revisions;
@@ -127,7 +127,7 @@ impl YearOptions {
 /// # Errors
 /// Fails if a collector exits, or does not start, reload, stop or respond.
 pub async fn run(options: &YearOptions, progress: impl Fn(&HeapSample)) -> Result<YearReport, YearError> {
-    let ledger = Arc::new(Ledger::default());
+    let ledger = Arc::new(ArrivalLog::default());
     let backend = Backend::start(Arc::clone(&ledger)).await?;
     let revisions = Revisions { url: backend.url(), plants_leak: options.plants_leak };
 
