@@ -4,7 +4,6 @@
 //! signal cannot block another.
 
 pub mod awss3;
-mod cookies;
 pub mod debug;
 mod endpoints;
 pub mod file;

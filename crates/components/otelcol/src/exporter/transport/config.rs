@@ -13,12 +13,11 @@ use parking_lot::Mutex;
 use sink::{Monitor, Poster, PosterConfig, TENANT_HEADER};
 
 use super::Transport;
-use super::http::HttpTransport;
+use super::http::{HttpTransport, SessionCookies};
 use super::kafka::KafkaTransport;
 use super::s3::S3Transport;
 use crate::auth;
 use crate::exporter::awss3::Uploader;
-use crate::exporter::cookies::CookieJar;
 use crate::exporter::kafka::{KafkaHistory, KafkaSender, KafkaTarget};
 use crate::exporter::metrics::Metrics;
 use crate::exporter::protocol::{Options, WireFormat};
@@ -88,7 +87,7 @@ impl Target {
                 let per_request = per_request.chain(self.tenant.as_ref().map(|_| TENANT_HEADER));
                 let transport = HttpTransport {
                     poster: Poster::new(poster_config, setup)?.with_overridable(per_request),
-                    cookies: self.stores_cookies.then(|| CookieJar::new(self.url.parsed().clone())),
+                    cookies: self.stores_cookies.then(|| SessionCookies::new(self.url.parsed().clone())),
                     metrics: metrics.clone(),
                     options: options.clone(),
                 };

@@ -8,13 +8,13 @@ use delivery::Response;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use http::{HeaderMap, HeaderName, HeaderValue, header};
-use jiff::Timestamp;
-use net::grpc;
+use net::{CookieJar, grpc};
+use parking_lot::Mutex;
 use sink::{ConnectionCheck, Poster};
 use tokio::time::{Instant, timeout};
+use url::Url;
 
 use super::{Prepared, Transport};
-use crate::exporter::cookies::CookieJar;
 use crate::exporter::metrics::Metrics;
 use crate::exporter::protocol::{Options, WireFormat};
 use crate::exporter::response;
@@ -25,10 +25,25 @@ use crate::rpc::Call;
 const DEADLINE_EXCEEDED: u16 = 4;
 const UNAVAILABLE: u16 = 14;
 
+/// The number of cookies per domain that RFC 6265, 6.1 requires at least.
+const MAX_COOKIES: usize = 50;
+
+/// The cookies of one URL, which load balancers use for session affinity.
+pub(super) struct SessionCookies {
+    url: Url,
+    jar: Mutex<CookieJar>,
+}
+
+impl SessionCookies {
+    pub fn new(url: Url) -> Self {
+        Self { url, jar: Mutex::new(CookieJar::new(MAX_COOKIES)) }
+    }
+}
+
 /// Posts requests to the URL of a target.
 pub(super) struct HttpTransport {
     pub poster: Poster,
-    pub cookies: Option<CookieJar>,
+    pub cookies: Option<SessionCookies>,
     pub metrics: Metrics,
     pub options: Options,
 }
@@ -72,7 +87,7 @@ impl HttpTransport {
         let result =
             if request_timeout.is_zero() { Ok(post.await) } else { timeout(request_timeout, post).await };
         if let (Some(cookies), Ok(Ok(raw_response))) = (&self.cookies, &result) {
-            cookies.store(&raw_response.headers, Timestamp::now());
+            cookies.jar.lock().store(&raw_response.headers, &cookies.url);
         }
         if self.options.wire_format == WireFormat::Grpc {
             let (code, response) = match &result {
@@ -125,8 +140,8 @@ impl HttpTransport {
         if let Some(host) = &self.options.host {
             headers.insert(header::HOST, host.clone());
         }
-        if let Some(cookies) = self.cookies.as_ref().and_then(|jar| jar.header(Timestamp::now())) {
-            headers.insert(header::COOKIE, cookies);
+        if let Some(cookies) = &self.cookies {
+            cookies.jar.lock().apply(&mut headers, &cookies.url);
         }
         if let Some(name) = self.options.encoding_name {
             headers.insert(encoding, HeaderValue::from_static(name));
