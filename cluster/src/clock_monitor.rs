@@ -62,7 +62,7 @@ impl ClockMonitor {
             step_ms,
             remaining_offset_ms = reading.offset_ms,
             remedy = "let NTP adjust the clock gradually",
-            "the wall clock stepped; receivers may reject samples as out of order or too new"
+            "the wall clock stepped; backends may reject samples as out of order or too new"
         );
     }
 }

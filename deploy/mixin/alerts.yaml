@@ -398,7 +398,7 @@ groups:
           severity: critical
         annotations:
           summary: No current data arrives from the collectors.
-          description: 'No node of {{ $labels.job }} has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the receiver, or are far behind.'
+          description: 'No node of {{ $labels.job }} has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the backend, or are far behind.'
           runbook_url: docs/operate/alerts.md#collectornotreporting
 
       - alert: CollectorDataRejected
@@ -415,8 +415,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: A receiver rejected data.
-          description: 'The receiver of {{ $labels.component_id }} in {{ $labels.job }} rejected data in the last 15 minutes.'
+          summary: A backend rejected data.
+          description: 'The backend of {{ $labels.component_id }} in {{ $labels.job }} rejected data in the last 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectordatarejected
 
       - alert: CollectorDeliveryFailing
@@ -434,8 +434,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A receiver keeps rejecting data.
-          description: 'The receiver of {{ $labels.component_id }} in {{ $labels.job }} has been rejecting data for 15 minutes.'
+          summary: A backend keeps rejecting data.
+          description: 'The backend of {{ $labels.component_id }} in {{ $labels.job }} has been rejecting data for 15 minutes.'
           runbook_url: docs/operate/alerts.md#collectordeliveryfailing
 
       - alert: CollectorLargeShareRejected
@@ -444,8 +444,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: A receiver rejects a large share of the data.
-          description: 'The receiver of {{ $labels.component_id }} in {{ $labels.job }} rejects {{ $value | humanizePercentage }} of the data: {{ $labels.cause }}'
+          summary: A backend rejects a large share of the data.
+          description: 'The backend of {{ $labels.component_id }} in {{ $labels.job }} rejects {{ $value | humanizePercentage }} of the data: {{ $labels.cause }}'
           runbook_url: docs/operate/alerts.md#collectorlargesharerejected
 
       - alert: CollectorDataDropped

@@ -530,7 +530,7 @@ tests:
           - exp_labels: {job: cluster, cluster: stopped, severity: critical}
             exp_annotations:
               summary: 'No current data arrives from the collectors.'
-              description: 'No node of cluster has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the receiver, or are far behind.'
+              description: 'No node of cluster has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the backend, or are far behind.'
               runbook_url: 'docs/operate/alerts.md#collectornotreporting'
       - alertname: CollectorNotReporting
         eval_time: 3h
@@ -538,7 +538,7 @@ tests:
           - exp_labels: {job: cluster, cluster: stopped, severity: critical}
             exp_annotations:
               summary: 'No current data arrives from the collectors.'
-              description: 'No node of cluster has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the receiver, or are far behind.'
+              description: 'No node of cluster has delivered current metrics for 8 minutes. The nodes are stopped, cannot write to the backend, or are far behind.'
               runbook_url: 'docs/operate/alerts.md#collectornotreporting'
   - name: CollectorDataRejected
     interval: 1m
@@ -564,28 +564,28 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, remote_name: mimir, severity: warning}
             exp_annotations:
-              summary: 'A receiver rejected data.'
-              description: 'The receiver of prometheus.remote_write.out in cluster rejected data in the last 15 minutes.'
+              summary: 'A backend rejected data.'
+              description: 'The backend of prometheus.remote_write.out in cluster rejected data in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordatarejected'
           - exp_labels: {job: cluster, component_id: loki.write.out, severity: warning}
             exp_annotations:
-              summary: 'A receiver rejected data.'
-              description: 'The receiver of loki.write.out in cluster rejected data in the last 15 minutes.'
+              summary: 'A backend rejected data.'
+              description: 'The backend of loki.write.out in cluster rejected data in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordatarejected'
           - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.spans, severity: warning}
             exp_annotations:
-              summary: 'A receiver rejected data.'
-              description: 'The receiver of otelcol.exporter.otlp.spans in cluster rejected data in the last 15 minutes.'
+              summary: 'A backend rejected data.'
+              description: 'The backend of otelcol.exporter.otlp.spans in cluster rejected data in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordatarejected'
           - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.metric_points, severity: warning}
             exp_annotations:
-              summary: 'A receiver rejected data.'
-              description: 'The receiver of otelcol.exporter.otlp.metric_points in cluster rejected data in the last 15 minutes.'
+              summary: 'A backend rejected data.'
+              description: 'The backend of otelcol.exporter.otlp.metric_points in cluster rejected data in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordatarejected'
           - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.log_records, severity: warning}
             exp_annotations:
-              summary: 'A receiver rejected data.'
-              description: 'The receiver of otelcol.exporter.otlp.log_records in cluster rejected data in the last 15 minutes.'
+              summary: 'A backend rejected data.'
+              description: 'The backend of otelcol.exporter.otlp.log_records in cluster rejected data in the last 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordatarejected'
       - alertname: CollectorDataRejected
         eval_time: 30m
@@ -612,28 +612,28 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, component_id: prometheus.remote_write.out, remote_name: mimir, severity: critical}
             exp_annotations:
-              summary: 'A receiver keeps rejecting data.'
-              description: 'The receiver of prometheus.remote_write.out in cluster has been rejecting data for 15 minutes.'
+              summary: 'A backend keeps rejecting data.'
+              description: 'The backend of prometheus.remote_write.out in cluster has been rejecting data for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
           - exp_labels: {job: cluster, component_id: loki.write.out, severity: critical}
             exp_annotations:
-              summary: 'A receiver keeps rejecting data.'
-              description: 'The receiver of loki.write.out in cluster has been rejecting data for 15 minutes.'
+              summary: 'A backend keeps rejecting data.'
+              description: 'The backend of loki.write.out in cluster has been rejecting data for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
           - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.spans, severity: critical}
             exp_annotations:
-              summary: 'A receiver keeps rejecting data.'
-              description: 'The receiver of otelcol.exporter.otlp.spans in cluster has been rejecting data for 15 minutes.'
+              summary: 'A backend keeps rejecting data.'
+              description: 'The backend of otelcol.exporter.otlp.spans in cluster has been rejecting data for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
           - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.metric_points, severity: critical}
             exp_annotations:
-              summary: 'A receiver keeps rejecting data.'
-              description: 'The receiver of otelcol.exporter.otlp.metric_points in cluster has been rejecting data for 15 minutes.'
+              summary: 'A backend keeps rejecting data.'
+              description: 'The backend of otelcol.exporter.otlp.metric_points in cluster has been rejecting data for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
           - exp_labels: {job: cluster, component_id: otelcol.exporter.otlp.log_records, severity: critical}
             exp_annotations:
-              summary: 'A receiver keeps rejecting data.'
-              description: 'The receiver of otelcol.exporter.otlp.log_records in cluster has been rejecting data for 15 minutes.'
+              summary: 'A backend keeps rejecting data.'
+              description: 'The backend of otelcol.exporter.otlp.log_records in cluster has been rejecting data for 15 minutes.'
               runbook_url: 'docs/operate/alerts.md#collectordeliveryfailing'
   - name: CollectorLargeShareRejected
     interval: 1m
@@ -650,8 +650,8 @@ tests:
         exp_alerts:
           - exp_labels: {job: cluster, component_id: loki.write.out, remote_name: loki, cause: 'status 400: invalid line', severity: critical}
             exp_annotations:
-              summary: 'A receiver rejects a large share of the data.'
-              description: 'The receiver of loki.write.out in cluster rejects 73% of the data: status 400: invalid line'
+              summary: 'A backend rejects a large share of the data.'
+              description: 'The backend of loki.write.out in cluster rejects 73% of the data: status 400: invalid line'
               runbook_url: 'docs/operate/alerts.md#collectorlargesharerejected'
   - name: CollectorDataDropped
     interval: 1m

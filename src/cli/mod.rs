@@ -87,7 +87,7 @@ enum Command {
     Service(service::Service),
     /// Show whether data is flowing through the cluster, and list its problems
     Status(cluster::Status),
-    /// Find out why a metric is missing: follow a target from discovery to the receiver
+    /// Find out why a metric is missing: follow a target from discovery to the backend
     Explain(cluster::Explain),
     /// Print a live sample of the items that a component passes, changes or drops
     Tap(cluster::Tap),
@@ -98,7 +98,7 @@ enum Command {
     /// Derive drop and aggregation rules from dashboards, rules and query logs
     #[cfg(feature = "usage")]
     Usage(usage::Usage),
-    /// Run a local demo cluster with targets and a receiver, change its nodes, and verify every sample
+    /// Run a local demo cluster with targets and a backend, change its nodes, and verify every sample
     Demo(demo::Demo),
     /// Run a scenario on a local cluster and verify every sample, to size a cluster or measure a change
     Loadtest(Box<loadtest::Loadtest>),
@@ -112,7 +112,7 @@ enum Command {
     Lsp(lsp::Lsp),
     /// Test a configuration with sample data and expected results
     Test(test::Test),
-    /// Show what a configuration would change in a running cluster: targets, series and destinations
+    /// Show what a configuration would change in a running cluster: targets, series and backends
     Plan(cluster::Plan),
     /// Report how the telemetry of another agent and the collector differs on a configuration
     Compare(compare::Compare),

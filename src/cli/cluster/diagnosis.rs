@@ -13,7 +13,7 @@ use super::table::{printable, table};
 /// The number of listed metrics that are not sent. The JSON output has more.
 const MAX_METRICS: usize = 10;
 
-/// Follow metrics, logs or spans from their source to the receiver, and report where they end
+/// Follow metrics, logs or spans from their source to the backend, and report where they end
 #[derive(Args)]
 #[command(after_help = "The exit code is 0 if the data is sent, and 1 otherwise.")]
 pub struct Explain {

@@ -90,7 +90,7 @@ enum LoadtestCommand {
     Size(size::Size),
     /// Record the fleet of a running collector or Prometheus, for `size --fleet`
     Record(record::Record),
-    /// Serve only the fleet of `size` and a receiver, to try a sizing on an external cluster
+    /// Serve only the fleet of `size` and a backend, to try a sizing on an external cluster
     Fleet(size::ServeFleet),
     /// Serve only the targets, listed for HTTP service discovery at /sd
     Targets {
@@ -117,7 +117,7 @@ enum LoadtestCommand {
         #[arg(long, short, value_enum, default_value_t = Output::Table)]
         output: Output,
     },
-    /// Serve only the verifying receiver: remote write at /api/v1/write, the report at /report
+    /// Serve only the verifying backend: remote write at /api/v1/write, the report at /report
     Receiver {
         /// Address to listen on
         #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9801")]

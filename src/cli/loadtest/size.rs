@@ -88,7 +88,7 @@ impl Subject {
 pub(super) struct Size {
     #[command(flatten)]
     subject: Subject,
-    /// Receiver outage that the volumes must cover
+    /// Backend outage that the volumes must cover
     #[arg(long, value_name = "DURATION", value_parser = long_duration, default_value = "2h")]
     outage: Duration,
     /// Share of the fleet to run, such as 10%; the rest is predicted [default: what fits this machine]

@@ -57,7 +57,7 @@ impl DeadLetters {
 }
 
 fn advice(listing: &Listing, items: u64) -> String {
-    let replay = " Correct the receiver, then run `collector queue replay`.";
+    let replay = " Correct the backend, then run `collector queue replay`.";
     let in_retry: u64 = listing.queues.iter().map(|queue| queue.groups.items_in_retry()).sum();
     if in_retry == 0 {
         return replay.to_owned();

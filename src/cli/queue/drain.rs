@@ -131,7 +131,7 @@ impl Drain {
                 println!("Dropped by the endpoint's rules: {filtered}");
             }
             if unconfirmed > 0 {
-                println!("Unconfirmed: {unconfirmed} (sent in requests that the receiver partly rejected)");
+                println!("Unconfirmed: {unconfirmed} (sent in requests that the backend partly rejected)");
             }
             if let Some(cause) = stopped_by.map(StopCause::as_str) {
                 println!("Stopped by {cause}. Run the command again to send the remaining items.");

@@ -42,7 +42,7 @@ enum Command {
     Verify(verify::Verify),
     /// Send one queue to a URL; exit with 1 unless every item was delivered
     Drain(Box<drain::Drain>),
-    /// Show the data that receivers have rejected, by source and reason
+    /// Show the data that backends have rejected, by source and reason
     DeadLetters(dead_letters::DeadLetters),
     /// Have a running collector or cluster send its dead letters again; exit with 1 if any are rejected
     Replay(replay::Replay),

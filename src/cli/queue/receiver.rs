@@ -20,7 +20,7 @@ const LABEL: &str = "drain";
 const DISK_QUEUE: &str = "disk_queue {\nmax_bytes = 1125899906842624\n}";
 
 #[derive(Args)]
-#[command(next_help_heading = "Receiver")]
+#[command(next_help_heading = "Backend")]
 pub struct ReceiverFlags {
     /// URL to send to, as in the component's configuration; for OTLP over gRPC, http(s)://HOST:PORT
     #[arg(long, value_name = "URL")]
@@ -46,7 +46,7 @@ pub struct ReceiverFlags {
     /// Label to add to series that lack it, besides the external_labels that the queue has stored; repeatable
     #[arg(long, value_name = "NAME=VALUE")]
     external_label: Vec<String>,
-    /// CA certificate to verify the receiver with, instead of the system's roots
+    /// CA certificate to verify the backend with, instead of the system's roots
     #[arg(long = "tls.ca-file", value_name = "FILE")]
     ca_file: Option<String>,
     /// Client certificate
@@ -55,10 +55,10 @@ pub struct ReceiverFlags {
     /// Private key of the client certificate
     #[arg(long = "tls.key-file", value_name = "FILE", requires = "cert_file")]
     key_file: Option<String>,
-    /// Name to expect in the receiver's certificate
+    /// Name to expect in the backend's certificate
     #[arg(long = "tls.server-name", value_name = "NAME")]
     server_name: Option<String>,
-    /// Do not verify the receiver's certificate
+    /// Do not verify the backend's certificate
     #[arg(long = "tls.insecure-skip-verify")]
     insecure_skip_verify: bool,
 }

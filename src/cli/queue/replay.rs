@@ -112,7 +112,7 @@ fn print_result(listing: &Listing) {
         });
         print!("\nThese items were rejected again, and stay in the dead-letter queue:\n{table}");
         println!(
-            "If they are out of order or too old, raise the receiver's limit, such as out_of_order_time_window."
+            "If they are out of order or too old, raise the backend's limit, such as out_of_order_time_window."
         );
     }
 

@@ -19,12 +19,10 @@ fn behavior(replicas: Replicas) -> String {
             "Each node exports the targets. The component that reads them shares those that are the same on \
              several nodes."
         }
-        Replicas::Clustered(_) => {
-            "The nodes share the work, unless their inputs, labels or destinations differ."
-        }
+        Replicas::Clustered(_) => "The nodes share the work, unless their inputs, labels or backends differ.",
         Replicas::Combined => {
             "The component covers the shared targets and the pushed series of all nodes that write to the same \
-             destination."
+             backend."
         }
         Replicas::Brokered => {
             "The broker divides the messages among the nodes that have the same consumer group or subscription."

@@ -381,7 +381,7 @@ try:
     receiver.stop()
     [sender.result() for sender in send_all()]
     receiver = Receiver()
-    passed &= compare("receiver outage", exactly_once=True)
+    passed &= compare("backend outage", exactly_once=True)
 
     receiver.stop()
     before, senders = acknowledged.total(), send_all()

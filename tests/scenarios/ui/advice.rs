@@ -47,7 +47,7 @@ const REFUSED: &str = "Connection refused.";
 const UNAUTHORIZED: &str = "The server rejected the credentials.";
 const FORBIDDEN: &str = "The credentials lack permission.";
 const NOT_FOUND: &str = "The path does not exist on the server.";
-const RATE_LIMITED: &str = "This tenant has reached a limit of the receiver.";
+const RATE_LIMITED: &str = "This tenant has reached a limit of the backend.";
 
 /// The first sentence of each component's advice.
 const EXPECTED: [(&str, &str); 13] = [

@@ -113,7 +113,7 @@ impl Stage {
             Self::Forwarding => "Forwarding",
             Self::WriteRules => "Write rules",
             Self::Queue => "Queue",
-            Self::Receiver => "Receiver",
+            Self::Receiver => "Backend",
             Self::Source => "Source",
             Self::Processing => "Processing",
         }

@@ -94,7 +94,7 @@ fn waiting_reason(obstacle: Obstacle, component: &str, cause: &IncompleteCause) 
              this node takes none until its discovery succeeds"
         ),
         Obstacle::Delivery if *cause == IncompleteCause::Pending => {
-            format!("{component} is testing whether it reaches its receiver")
+            format!("{component} is testing whether it reaches its backend")
         }
         Obstacle::Delivery => format!(
             "{component} cannot deliver ({text}), but the other nodes can; check this node's URL, credentials \

@@ -115,7 +115,7 @@ pub const fn for_kind(kind: ErrorKind) -> Option<&'static str> {
         }
         ErrorKind::PathNotFound => "The path does not exist on the server. Check the URL.",
         ErrorKind::RateLimited => {
-            "This tenant has reached a limit of the receiver. Raise the limit that the error names, or send \
+            "This tenant has reached a limit of the backend. Raise the limit that the error names, or send \
              less data or fewer series or streams."
         }
         ErrorKind::DiskFull => "The disk is full. Free up space, or move --storage.path.",

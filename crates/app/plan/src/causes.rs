@@ -70,7 +70,7 @@ pub(super) fn of_path(impact: &Impact<'_>, job: &Component) -> Option<Cause> {
         let is_changed = impact.old.get(&new.id)?.destinations != new.destinations;
         is_changed.then(|| Cause {
             location: new.location.clone(),
-            text: format!("{} changes its destination", new.id),
+            text: format!("{} changes its backend or tenant", new.id),
         })
     };
 

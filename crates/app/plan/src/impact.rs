@@ -84,7 +84,7 @@ impl<'a> Impact<'a> {
             || new.inputs.iter().any(|input| self.changes_exports(input));
 
         if !keep_secret_destinations(&mut new, old) && is_affected {
-            doubt.get_or_insert_with(|| format!("the destination of {id} depends on a secret"));
+            doubt.get_or_insert_with(|| format!("the backend or tenant of {id} depends on a secret"));
         }
         if let Some(old) = old.filter(|_| !is_affected) {
             // The text has no secrets, so a tenant in a header can still differ.

@@ -177,8 +177,8 @@ impl LossCause {
             ],
             Self::Unsupported => [
                 "unsupported",
-                "the destination does not support their type",
-                "Send them to another destination, or drop them with a rule.",
+                "the backend does not support their type",
+                "Send them to another backend, or drop them with a rule.",
             ],
             Self::Processing => [
                 "processing",

@@ -111,7 +111,7 @@ impl RetryLimit {
     }
 }
 
-/// The storage for batches that the receiver has not acknowledged.
+/// The storage for batches that the backend has not acknowledged.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BufferConfig {
     /// The memory limit for batches in bytes. The default holds one minute of 250,000 samples per second, at

@@ -36,7 +36,7 @@ pub struct Counters<T> {
     pub pauses_expired: IntCounter,
     /// Adopted from departing nodes.
     pub adopted: IntCounter,
-    /// Counted as failed after a partial write, although the receiver may have stored them.
+    /// Counted as failed after a partial write, although the backend may have stored them.
     pub unconfirmed: IntCounter,
     /// Rejected, and passed to the dead-letter queue.
     pub isolated: IntCounter,

@@ -150,11 +150,11 @@ fn advice(response: &delivery::Response) -> Option<&'static str> {
             "the samples are kept: restart Prometheus with this flag"
         }
         404 | 405 | 410 => "the samples are kept: check `url`, it is not a remote write endpoint",
-        415 => "the samples are kept: check `url`, remote write receivers do not return this status",
+        415 => "the samples are kept: check `url`, remote write backends do not return this status",
         // A gateway responds with its own error page while the receiver behind it is down.
         500 | 502..=599 if is_not_from_receiver => "the samples are kept and will be retried",
         _ if is_not_from_receiver && response.status != 413 => {
-            "the samples are kept: check `url`, the response is not from a remote write receiver"
+            "the samples are kept: check `url`, the response is not from a remote write backend"
         }
         500..=599 if response.outcome == Outcome::Failed => "the samples are kept and will be retried",
         _ => return None,

@@ -81,7 +81,7 @@ impl Reporter {
                 url = &*self.url,
                 response = message,
                 encoding = %encoding,
-                "the receiver does not support this encoding; falling back, and retrying it in an hour"
+                "the backend does not support this encoding; falling back, and retrying it in an hour"
             );
         }
     }
@@ -157,6 +157,6 @@ impl Reporter {
 
     /// Logs that the receiver now supports a different encoding.
     pub fn report_encoding_change(&self, encoding: Encoding) {
-        info!(remote_name = &*self.name, url = &*self.url, encoding = %encoding, "the receiver now supports this encoding");
+        info!(remote_name = &*self.name, url = &*self.url, encoding = %encoding, "the backend now supports this encoding");
     }
 }

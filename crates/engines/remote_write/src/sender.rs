@@ -165,7 +165,7 @@ impl Protocol for Sender {
             self.reporter.report_unsupported_histograms();
         }
         if request.counts.omitted_histograms > 0 {
-            let advice = "enable them in the receiver, which rejects them";
+            let advice = "enable them in the backend, which rejects them";
             self.reporter.report_disabled_histograms(request.counts.omitted_histograms, advice);
         }
     }

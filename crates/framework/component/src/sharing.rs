@@ -9,7 +9,7 @@ use crate::footprint::SharingGroup;
 /// send the same data to the same destination.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Clustering {
-    /// With `true`, all nodes share the work, even if their labels or destinations differ or the source is on
+    /// With `true`, all nodes share the work, even if their labels or backends differ or the source is on
     /// their own host. With `false`, each node does all of it.
     #[syntax(required)]
     pub enabled: bool,

@@ -61,7 +61,7 @@ pub fn queue_counters(metrics: &Metrics, rows: &str) -> Result<Counters<usize>, 
         oldest_age: gauge(
             "oldest_undelivered_age_seconds",
             format!(
-                "Age of the oldest {rows} that the receiver has not acknowledged, or 0 if there are none."
+                "Age of the oldest {rows} that the backend has not acknowledged, or 0 if there are none."
             ),
         )?,
         rate_limited: counter(

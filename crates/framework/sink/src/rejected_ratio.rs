@@ -15,7 +15,7 @@ impl RejectedRatio {
     pub fn new(metrics: &Metrics) -> Result<Self, Error> {
         let gauge = metrics.gauges(
             "collector_endpoint_rejected_ratio",
-            "Share of the recent items that the receiver has rejected. Present only while it is large.",
+            "Share of the recent items that the backend has rejected. Present only while it is large.",
             &["remote_name", "cause"],
         )?;
 

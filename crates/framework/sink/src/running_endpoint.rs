@@ -147,7 +147,7 @@ impl<W: Writer> RunningEndpoint<W> {
         let percent = rejection.share * 100.0;
         let bound = if rejection.is_upper_bound { "up to " } else { "" };
         let summary =
-            format_args!("the receiver rejects {bound}{percent:.0}% of the {}", W::Payload::ROW_NAME);
+            format_args!("the backend rejects {bound}{percent:.0}% of the {}", W::Payload::ROW_NAME);
         let mut errors = vec![rejection.error.clone().context(summary)];
 
         // Failed requests and dropped data remain visible behind it.

@@ -616,7 +616,7 @@ impl<W: Writer> WriterComponent<W> {
             }
             _ if self.configured_count == 0 => setup.health().degraded(format!(
                 "no endpoint is configured, so all {} are discarded ({} so far); add an `endpoint` block with \
-                 the `url` of the receiver",
+                 the `url` of the backend",
                 W::Payload::ROW_NAME,
                 self.outputs.discarded_items()
             )),

@@ -101,7 +101,7 @@ fn discovery_label_in_samples(expr: &Expr) -> Diagnostic {
 }
 
 fn removed_metric_name(rule: &Body) -> Option<Diagnostic> {
-    removed_label(rule, METRIC_NAME, "receivers reject series without a name")
+    removed_label(rule, METRIC_NAME, "backends reject series without a name")
 }
 
 /// Warns about a `labelkeep` or `labeldrop` that removes a required label.

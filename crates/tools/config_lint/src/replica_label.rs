@@ -17,7 +17,7 @@ pub(crate) fn lint(module: &Body, warnings: &mut Vec<Diagnostic>) {
     }
 
     let message = "this replica label differs between nodes, but clustering gives each node different targets, so \
-                   a receiver that deduplicates replicas keeps the targets of only one node";
+                   a backend that deduplicates replicas keeps the targets of only one node";
     let help = "remove the label, or give it the same value on all nodes of the cluster";
 
     for value in module.blocks().filter_map(replica_value).filter(|value| names_node(value)) {

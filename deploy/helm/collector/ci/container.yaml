@@ -12,7 +12,7 @@
 # has: revisionHistoryLimit: 0
 # has: cpu: 100m
 # has: runAsUser: 1000
-# warns: alloy.livenessProbe: /-/healthy fails when a receiver is down
+# warns: alloy.livenessProbe: /-/healthy fails when a backend is down
 # lacks: runAsUser: 0
 # lacks: http-metrics
 # lacks: readinessProbe

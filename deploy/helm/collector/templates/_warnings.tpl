@@ -34,7 +34,7 @@ version or Alloy's chart accepted must still install. `collector.check` has the 
 
 {{- $probePath := get ($probe.httpGet | default dict) "path" | toString -}}
 {{- if contains "/-/healthy" $probePath -}}
-  {{- printf "alloy.livenessProbe: /-/healthy fails when a receiver is down, so Kubernetes would restart all pods; %s\n" $tcpProbe -}}
+  {{- printf "alloy.livenessProbe: /-/healthy fails when a backend is down, so Kubernetes would restart all pods; %s\n" $tcpProbe -}}
 {{- end -}}
 
 {{- with include "collector.missingProgram" ($probe.exec | default dict).command -}}

@@ -34,7 +34,7 @@ pub(super) fn render(plan: &Plan, examples: usize) -> String {
         printer.section(title, jobs.into_iter(), |printer, (id, job)| printer.job(id, job));
     }
 
-    printer.section("Destinations:", plan.destinations.iter(), Printer::destination);
+    printer.section("Backends:", plan.destinations.iter(), Printer::destination);
     printer.section("Unknown:", plan.unknown.iter(), |printer, unknown| {
         printer.lines.push(format!("  ? {}: {}", unknown.subject, unknown.reason));
     });

@@ -61,7 +61,7 @@ pub(super) async fn page(api: &Api, id: &str, request: &PageRequest) -> Option<P
     left.extend(targets_section);
     let endpoints = overview::endpoints(api, Some(id));
     if !endpoints.rows.is_empty() {
-        left.push(Part::Section("Destinations", vec![Part::Table(endpoints)]));
+        left.push(Part::Section("Backends", vec![Part::Table(endpoints)]));
     }
     left.extend(dead_letters);
     let components = api.controller.components();

@@ -72,7 +72,7 @@ fn advice(items: u64, in_retry: u64, server: &str) -> Line {
     if items > in_retry {
         let items = count((items - in_retry) as usize, "rejected item");
         advice.extend([
-            Inline::Text(format!("{items} can be sent again. Correct the receiver, then run ")),
+            Inline::Text(format!("{items} can be sent again. Correct the backend, then run ")),
             Inline::Code(format!("collector queue replay --server '{server}'")),
             Inline::Text(". ".to_owned()),
         ]);

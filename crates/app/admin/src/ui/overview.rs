@@ -35,8 +35,8 @@ pub(super) async fn page(api: &Api, request: &PageRequest) -> Page {
     details.extend(notices::hint(&without_effect));
     let unreachable = overview.unreachable_nodes.iter().map(|node| &node.message);
     let titles = match overview.nodes {
-        1 => ["Destinations", "Components"],
-        _ => ["Destinations of this node", "Components on this node"],
+        1 => ["Backends", "Components"],
+        _ => ["Backends of this node", "Components on this node"],
     };
 
     let mut left = vec![
@@ -173,7 +173,7 @@ pub(super) fn endpoints(api: &Api, component: Option<&str>) -> Table {
             .filter(|endpoint| component.is_none_or(|id| endpoint.component == id))
             .map(endpoint_row)
             .collect(),
-        empty: text("No destinations."),
+        empty: text("No backends."),
     }
 }
 

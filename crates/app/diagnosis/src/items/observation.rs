@@ -383,7 +383,7 @@ impl Measurements<'_> {
                 .with_remedy("Check collector cluster delivery.")
         } else if is_stalled && status.pending > 0 && status.delayed_tenants.is_empty() {
             let text = format!("{} {items} wait in the queue for {url}", number(status.pending));
-            Step::new(Stage::Queue, Outcome::Pending, text).with_remedy("Check the receiver's latency.")
+            Step::new(Stage::Queue, Outcome::Pending, text).with_remedy("Check the backend's latency.")
         } else if writer.name == "otelcol.exporter.loadbalancing" {
             // Its backends are often the nodes of this cluster.
             Step { stage: Stage::Forwarding, ..step }

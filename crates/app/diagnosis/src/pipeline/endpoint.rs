@@ -88,7 +88,7 @@ impl EndpointState {
                 Outcome::NotSent,
                 &format!("fails for the tenant {name:?}"),
                 error,
-                "Check the receiver.",
+                "Check the backend.",
             ));
         }
         let (condition, error) = failure.as_ref()?;
@@ -97,9 +97,9 @@ impl EndpointState {
             EndpointCondition::Failing
                 if *fails_only_for_tenants && delayed_tenants.iter().all(|(name, _)| !name.is_empty()) =>
             {
-                step(Outcome::Unconfirmed, "fails for some tenants", error, "Check the receiver.")
+                step(Outcome::Unconfirmed, "fails for some tenants", error, "Check the backend.")
             }
-            EndpointCondition::Failing => step(Outcome::NotSent, "fails", error, "Check the receiver."),
+            EndpointCondition::Failing => step(Outcome::NotSent, "fails", error, "Check the backend."),
             EndpointCondition::RateLimited => {
                 step(Outcome::Pending, "is rate limited", error, "Raise the limit, or send less.")
             }
@@ -107,7 +107,7 @@ impl EndpointState {
                 Outcome::Unconfirmed,
                 &format!("has rejected {items}"),
                 error,
-                "Fix the cause that the receiver names.",
+                "Fix the cause that the backend names.",
             ),
         })
     }
@@ -122,7 +122,7 @@ impl EndpointState {
         match self.source.filter(|_| !overdue_sources.is_empty()) {
             None => Some(
                 Step::new(Stage::Queue, Outcome::Pending, format!("the queue for {url} is {lag} s behind"))
-                    .with_remedy("If the lag grows, check the receiver's latency and max_shards."),
+                    .with_remedy("If the lag grows, check the backend's latency and max_shards."),
             ),
             Some(source) => overdue_sources.contains(&source).then(|| {
                 let text = format!(
@@ -145,7 +145,7 @@ impl EndpointState {
         let (age, error) = self.report.last_rejection.as_ref()?;
         let age = syntax::format_duration(Duration::from_secs(age.as_secs()));
         let text = format!("the endpoint {} rejected samples {age} ago: {error}", self.report.url);
-        Some(Step::new(Stage::Receiver, outcome, text).with_remedy("Fix the cause that the receiver names."))
+        Some(Step::new(Stage::Receiver, outcome, text).with_remedy("Fix the cause that the backend names."))
     }
 }
 

@@ -14,7 +14,7 @@ use syntax::{Block, ByteSize, Secret};
 #[derive(Block, Clone, Debug, PartialEq)]
 #[syntax(validate = "Arguments::validate")]
 pub struct Arguments {
-    /// A destination for log lines. Each endpoint has its own queue.
+    /// A backend for log lines. Each endpoint has its own queue.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,
     /// Labels to add to lines that do not already have them.
@@ -26,7 +26,7 @@ pub struct Arguments {
     pub wal: Wal,
 }
 
-/// A destination for log lines. Each endpoint has its own queue.
+/// A backend for log lines. Each endpoint has its own queue.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Endpoint {
     /// Name of the endpoint in logs and of its disk queue. By default it is derived from the URL.

@@ -100,7 +100,7 @@ pub fn grpc(raw_response: &HttpResponse) -> Response {
     };
     let advice = match status {
         404 => {
-            Some("the telemetry stays queued: the receiver does not accept this signal; check the endpoint")
+            Some("the telemetry stays queued: the backend does not accept this signal; check the endpoint")
         }
         _ => advice(status),
     };

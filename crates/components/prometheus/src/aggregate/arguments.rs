@@ -37,7 +37,7 @@ pub struct Arguments {
     /// An aggregation rule. At least one is required. Each rule receives all input series.
     #[syntax(block)]
     pub rule: Vec<Rule>,
-    /// Overrides which nodes aggregate together. By default, those with the same destination do.
+    /// Overrides which nodes aggregate together. By default, those with the same backend do.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -69,7 +69,7 @@ pub struct Rule {
 /// Distributes the groups across the nodes of the cluster.
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 pub struct Clustering {
-    /// Whether each group is written by one node, from the samples of all nodes, whatever their destinations.
+    /// Whether each group is written by one node, from the samples of all nodes, whatever their backends.
     /// With `false`, or without `--cluster.enabled`, this node writes all groups from its own samples.
     #[syntax(required)]
     pub enabled: bool,

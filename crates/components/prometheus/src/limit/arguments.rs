@@ -39,7 +39,7 @@ pub struct Arguments {
     /// `max_series`, unless they are in `overrides`.
     #[syntax(default = 2000)]
     pub max_label_values: usize,
-    /// Overrides which nodes share the budgets. By default, those with the same destination do.
+    /// Overrides which nodes share the budgets. By default, those with the same backend do.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
 }
@@ -47,7 +47,7 @@ pub struct Arguments {
 /// Overrides which nodes share the budgets.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Clustering {
-    /// Whether all nodes share the budgets, whatever their destinations. With `false`, or without
+    /// Whether all nodes share the budgets, whatever their backends. With `false`, or without
     /// `--cluster.enabled`, each node has the full budgets.
     #[syntax(required)]
     pub enabled: bool,

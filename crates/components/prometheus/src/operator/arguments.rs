@@ -42,7 +42,7 @@ pub struct Arguments {
     #[syntax(block)]
     pub selector: Selector,
     /// Overrides how the nodes of a cluster share the targets. Without it, they share those that they would
-    /// send with the same labels to the same destination, except for targets on their own host.
+    /// send with the same labels to the same backend, except for targets on their own host.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// A relabeling rule for all targets, applied before the monitors' own rules.

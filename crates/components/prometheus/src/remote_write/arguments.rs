@@ -24,7 +24,7 @@ const MESSAGE_2_0: &str = "io.prometheus.write.v2.Request";
 pub struct Arguments {
     /// Labels to add to series that do not already have them.
     pub external_labels: BTreeMap<String, String>,
-    /// A destination for metrics. Each endpoint has its own queue.
+    /// A backend for metrics. Each endpoint has its own queue.
     #[syntax(block)]
     pub endpoint: Vec<Endpoint>,
     /// Retention of unsent samples. Each endpoint stores them in its `disk_queue`.
@@ -46,7 +46,7 @@ pub struct Clustering {
     pub enabled: bool,
 }
 
-/// A destination for metrics. Each endpoint has its own queue.
+/// A backend for metrics. Each endpoint has its own queue.
 #[derive(Block, Clone, Debug, PartialEq)]
 pub struct Endpoint {
     /// Name of the endpoint in metrics and logs, and of its disk queue. By default it is derived from the
@@ -64,7 +64,7 @@ pub struct Endpoint {
     #[syntax(default = true)]
     pub send_exemplars: bool,
     /// Whether native histograms are sent, which includes OpenTelemetry's exponential histograms. If the
-    /// receiver has them disabled, it gets everything else. Alloy's default is `false`.
+    /// backend has them disabled, it gets everything else. Alloy's default is `false`.
     #[syntax(default = true)]
     pub send_native_histograms: bool,
     /// Protocol version: `prometheus.WriteRequest` (remote write 1.0) or the experimental
@@ -76,9 +76,9 @@ pub struct Endpoint {
     /// `snappy` if the server does not accept `zstd`. Not available in Alloy.
     #[syntax(default = "snappy".to_owned())]
     pub compression: String,
-    /// Whether the receiver accepts a sample that is older than the newest of its series, as VictoriaMetrics
+    /// Whether the backend accepts a sample that is older than the newest of its series, as VictoriaMetrics
     /// does, and Mimir and Prometheus with an out-of-order window. If so, new samples are sent before a
-    /// backlog, and never wait for other nodes. The receiver rejects a backlog that is older than its window.
+    /// backlog, and never wait for other nodes. The backend rejects a backlog that is older than its window.
     /// Not available in Alloy.
     pub accepts_out_of_order: bool,
     /// HTTP client settings. HTTP/2 is off by default, as in Alloy.

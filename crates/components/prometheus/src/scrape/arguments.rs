@@ -132,7 +132,7 @@ pub struct Arguments {
     #[syntax(block)]
     pub metric_relabel_config: Vec<RuleBlock>,
     /// Overrides how the nodes of a cluster share the targets. Without it, they share those that they would
-    /// send with the same labels to the same destination, except for targets on their own host.
+    /// send with the same labels to the same backend, except for targets on their own host.
     #[syntax(block)]
     pub clustering: Option<Clustering>,
     /// Settings that only other components can set.
@@ -144,7 +144,7 @@ pub struct Arguments {
 #[derive(Block, Clone, Debug, Default, PartialEq)]
 #[syntax(warnings = "Clustering::warnings")]
 pub struct Clustering {
-    /// If `true`, the nodes share a remote target even if their labels or destinations differ, and a target on
+    /// If `true`, the nodes share a remote target even if their labels or backends differ, and a target on
     /// the own host if those are equal. If `false`, or outside a cluster, this node scrapes all targets.
     #[syntax(required)]
     pub enabled: bool,
@@ -174,7 +174,7 @@ impl Clustering {
 
         let message = "the HA tracker of Mimir and Cortex keeps one replica for the whole cluster and does not fail \
                        over when one node is lost, so replication leaves the same gap there; deduplicate by series \
-                       instead, and set replica_label to the label that the receiver uses for that";
+                       instead, and set replica_label to the label that the backend uses for that";
         vec![("replication_factor", message.to_owned())]
     }
 }

@@ -107,9 +107,9 @@ pub(crate) struct Wake {
 pub(crate) struct Usage<T> {
     /// The bytes that count against the limits.
     pub bytes: usize,
-    /// The data that the receiver has not acknowledged.
+    /// The data that the backend has not acknowledged.
     pub pending: T,
-    /// Rows that the receiver has not acknowledged.
+    /// Rows that the backend has not acknowledged.
     pub rows: usize,
     /// Rows that are held back.
     pub held_rows: usize,

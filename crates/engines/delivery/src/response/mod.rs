@@ -206,7 +206,7 @@ impl Response {
     pub(crate) fn to_rejection(&self) -> Self {
         Self {
             meaning: Meaning::FailsAlone,
-            remark: Some("only this data fails; the receiver accepts other data".into()),
+            remark: Some("only this data fails; the backend accepts other data".into()),
             ..Self::new(Outcome::Rejected, self.status, self.message.clone())
         }
     }

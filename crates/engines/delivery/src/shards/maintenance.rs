@@ -45,7 +45,7 @@ async fn run_periodic_work<R: Protocol>(context: &ShardContext<R>) {
     let expired = endpoint.update_queue(|queue| queue.age_pauses(sizing::INTERVAL));
     if expired > 0 {
         endpoint.counters.pauses_expired.inc_by(expired as u64);
-        let event = "stopped waiting for older data; the receiver may reject it as out of order";
+        let event = "stopped waiting for older data; the backend may reject it as out of order";
         log!(warn, *endpoint, sources = expired, "{event}");
     }
 

@@ -354,7 +354,7 @@ impl<R: Protocol> Shard<R> {
             self.context.count_rows(&request.built, &[]);
             if !response.message.is_empty() {
                 let warning = response.describe(request.first());
-                main.warn("the receiver accepted a request with a warning", &warning.message);
+                main.warn("the backend accepted a request with a warning", &warning.message);
             }
             return;
         };
@@ -378,7 +378,7 @@ impl<R: Protocol> Shard<R> {
         };
 
         let error = response.describe(request.first());
-        main.report_loss("the receiver rejected part of a request", rejected.count(rows), scope, &error);
+        main.report_loss("the backend rejected part of a request", rejected.count(rows), scope, &error);
 
         // The response does not identify the rejected rows, so no sender can be sure of a success.
         if response.status >= 400 {

@@ -134,7 +134,7 @@ impl<R: Protocol> Shard<R> {
                 size_limit.lower(request.built.bytes, None, now);
             }
 
-            let event = "request is too large for the receiver; sending smaller requests";
+            let event = "request is too large for the backend; sending smaller requests";
             self.context.main.warn(event, &response.error().message);
             return self.replace(request);
         }
@@ -195,9 +195,9 @@ impl<R: Protocol> Shard<R> {
             Outcome::Failed => ("retry limit reached; dropping the request", LossScope::Endpoint),
             _ if is_recoverable => {
                 self.set_aside(request, response).await;
-                ("the receiver rejected a request; its data is set aside", LossScope::Request)
+                ("the backend rejected a request; its data is set aside", LossScope::Request)
             }
-            _ => ("the receiver rejected a request; its data is dropped", LossScope::Request),
+            _ => ("the backend rejected a request; its data is dropped", LossScope::Request),
         };
 
         let cause = match response.outcome {

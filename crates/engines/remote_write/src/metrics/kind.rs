@@ -54,7 +54,7 @@ impl KindFamilies {
         let failed = opts(kind, "failed_total", "Total {} that failed with a non-recoverable error.");
         let retried = opts(kind, "retried_total", "Total {} that were retried after a recoverable error.");
         let dropped = opts(kind, "dropped_total", "Total {} dropped before sending, by reason.");
-        let pending = opts(kind, "pending", "Number of {} in memory that the receiver has not acknowledged.");
+        let pending = opts(kind, "pending", "Number of {} in memory that the backend has not acknowledged.");
 
         Ok(Self {
             received: IntCounter::with_opts(received)?,

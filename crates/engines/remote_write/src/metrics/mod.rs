@@ -61,7 +61,7 @@ struct CarriedValues {
 const TIMESTAMP_GAUGES: [(&str, &str); 3] = [
     (
         "prometheus_remote_storage_queue_highest_sent_timestamp_seconds",
-        "Highest timestamp that the receiver has acknowledged, in seconds since the epoch.",
+        "Highest timestamp that the backend has acknowledged, in seconds since the epoch.",
     ),
     (
         "prometheus_remote_storage_queue_highest_timestamp_seconds",
@@ -86,7 +86,7 @@ const GAUGES: [(&str, &str); 15] = [
     ("prometheus_remote_storage_max_samples_per_send", "Maximum number of samples per request."),
     (
         "collector_remote_write_oldest_undelivered_age_seconds",
-        "Age of the oldest sample that the receiver has not acknowledged, or 0 if there is none.",
+        "Age of the oldest sample that the backend has not acknowledged, or 0 if there is none.",
     ),
     ("collector_remote_write_queue_bytes", "Memory used by queued batches, in bytes."),
     ("collector_remote_write_disk_bytes", "Disk space used by the queue, in bytes."),
@@ -132,7 +132,7 @@ const COUNTERS: [(&str, &str); 24] = [
     ("collector_remote_write_refused_samples_total", "Total samples rejected because the queue was full."),
     (
         "collector_remote_write_fallbacks_total",
-        "Total requests whose protocol version or compression the receiver did not support.",
+        "Total requests whose protocol version or compression the backend did not support.",
     ),
     ("collector_remote_write_templates_built_total", "Total templates built."),
     (
@@ -164,12 +164,12 @@ const COUNTERS: [(&str, &str); 24] = [
     ),
     (
         "collector_remote_write_unconfirmed_samples_total",
-        "Samples that count as failed after a partial write, although the receiver may have stored them.",
+        "Samples that count as failed after a partial write, although the backend may have stored them.",
     ),
     ("collector_remote_write_isolated_samples_total", "Samples set aside as dead letters."),
     (
         "collector_remote_write_unsent_histograms_total",
-        "Native histograms dropped because send_native_histograms is false, or the receiver has them disabled.",
+        "Native histograms dropped because send_native_histograms is false, or the backend has them disabled.",
     ),
     (
         "collector_remote_write_tenant_fallback_samples_total",

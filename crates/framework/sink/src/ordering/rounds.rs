@@ -431,7 +431,7 @@ impl<P: Payload> OrderingTask<P> {
                 nodes = list(&decision.abandoned),
                 targets,
                 backlog_wait = ?self.wait,
-                "stopped waiting for the backlog of other nodes; the receiver may reject it as out of order"
+                "stopped waiting for the backlog of other nodes; the backend may reject it as out of order"
             );
         }
         if decision.awaited.is_empty() {

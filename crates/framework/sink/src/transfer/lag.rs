@@ -14,7 +14,7 @@ const SLOW_WINDOW: Duration = Duration::from_secs(20);
 const ONGOING_WINDOW: Duration = Duration::from_secs(6);
 
 /// The cause that a lagging endpoint reports.
-pub(super) const CAUSE: &str = "the receiver responds too slowly, and the backlog grows";
+pub(super) const CAUSE: &str = "the backend responds too slowly, and the backlog grows";
 /// The cause that a trickling endpoint reports.
 pub(super) const TRICKLE_CAUSE: &str =
     "requests are slow or keep failing, and other nodes wait for the backlog";

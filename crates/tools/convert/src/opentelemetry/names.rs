@@ -95,7 +95,7 @@ pub(super) fn reject_component(section: &str, id: &str, line: usize, report: &mu
     let is_listed = |types: &[&str]| types.contains(&canonical_type(id));
     let advice = match ALTERNATIVES.iter().find(|entry| entry.0 == section && is_listed(entry.1)) {
         Some(&(_, _, alternative)) => alternative,
-        None if section == "exporters" => "use the otlp or otlphttp exporter if the destination accepts OTLP",
+        None if section == "exporters" => "use the otlp or otlphttp exporter if the backend accepts OTLP",
         None => {
             "the collector has no such component, so keep it in an OpenTelemetry Collector that sends OTLP here"
         }

@@ -198,13 +198,13 @@ impl TestEnvironment {
             ReceiverFault::Fails(status) => format!("responds with {status}"),
             ReceiverFault::Slow(delay) => format!("delays responses by {delay:?}"),
         };
-        self.timeline.record_event(format!("the receiver {message} for {duration:?}"));
+        self.timeline.record_event(format!("the backend {message} for {duration:?}"));
 
         let faults: Vec<_> =
             self.receivers().into_iter().map(|receiver| receiver.inject(fault, duration)).collect();
         try_join_all(faults).await.map_err(EngineError::Receiver)?;
 
-        self.timeline.record_event("the receiver has recovered".to_owned());
+        self.timeline.record_event("the backend has recovered".to_owned());
         Ok(())
     }
 

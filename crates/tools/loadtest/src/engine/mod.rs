@@ -154,7 +154,7 @@ pub enum EngineError {
     #[error(transparent)]
     Targets(#[from] TargetsError),
     /// The receiver could not be started, or lost its port.
-    #[error("receiver error: {0}")]
+    #[error("backend error: {0}")]
     Receiver(std::io::Error),
     /// A node operation failed.
     #[error(transparent)]

@@ -37,7 +37,7 @@ pub struct LogTestOptions {
     /// How long lines are written
     #[arg(long = "for", value_name = "DURATION", value_parser = parse_duration, default_value = "1m")]
     pub length: Duration,
-    /// How long the receiver responds with 503 during the run
+    /// How long the backend responds with 503 during the run
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, default_value = "10s")]
     pub outage: Duration,
 }
@@ -162,14 +162,14 @@ impl LogTest<'_> {
                 self.cluster.restart(0).await?;
             }
             Step::OutageStart => {
-                log_step("the receiver responds with 503");
+                log_step("the backend responds with 503");
                 self.flow
                     .receiver()
                     .faults()
                     .fail(InjectedFailure { status: 503, retry_after: None }, FaultDuration::UntilHealed);
             }
             Step::OutageEnd => {
-                log_step("the receiver has recovered");
+                log_step("the backend has recovered");
                 self.flow.receiver().faults().heal();
             }
             Step::Kill => {

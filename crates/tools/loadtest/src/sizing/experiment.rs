@@ -38,7 +38,7 @@ impl Phase {
         match self {
             Self::WarmUp => "warm-up",
             Self::Measurement => "measurement",
-            Self::Outage => "receiver outage",
+            Self::Outage => "backend outage",
         }
     }
 }

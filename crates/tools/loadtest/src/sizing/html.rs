@@ -37,7 +37,7 @@ impl SizingReport {
 
         page += &section(&format!("Deploy for {}", self.scraped()), &self.plan_html());
         page += &section("Warnings", &list("caveats", &self.warnings));
-        page += &section("At the receiver", &table(&self.job_rows(), 2));
+        page += &section("At the backend", &table(&self.job_rows(), 2));
         page += &section("Cost", &(table(&self.cost_rows(), 1) + &paragraph(&self.memory_note())));
         page += &section("The run", &self.plots());
         page += &section("Helm values", &format!("<pre>{}</pre>", encode_text(&self.helm_values())));
@@ -64,7 +64,7 @@ impl SizingReport {
         page += &self.plot("CPU in millicores, one line per collector", CLUSTER_NODES, |moment, node| {
             moment.nodes[node].cores * 1e3
         });
-        page + &self.plot("At the receiver in kB/s", 1, |moment, _| moment.received_bytes as f64 / 1e3)
+        page + &self.plot("At the backend in kB/s", 1, |moment, _| moment.received_bytes as f64 / 1e3)
     }
 
     fn plot(&self, title: &str, lines: usize, value: impl Fn(&Moment, usize) -> f64) -> String {

@@ -229,7 +229,7 @@ impl fmt::Display for SizingReport {
         // In a terminal, the result comes last.
         let sections = [
             ("Cost".to_owned(), costs),
-            ("At the receiver".to_owned(), columns(&self.job_rows())),
+            ("At the backend".to_owned(), columns(&self.job_rows())),
             ("Warnings".to_owned(), self.warnings.clone()),
             (format!("Deploy for {}", self.scraped()), plan),
         ];

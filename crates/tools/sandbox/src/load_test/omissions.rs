@@ -29,7 +29,7 @@ pub(super) fn omission(block: &Block, treatment: Treatment, source: TargetSource
 
     Some(match treatment {
         Treatment::Monitors => format!(
-            "the metricRelabelings of the monitors of {id} are not recorded, so the series at the receiver and \
+            "the metricRelabelings of the monitors of {id} are not recorded, so the series at the backend and \
              the volume include what they drop"
         ),
         Treatment::Discovery if name.starts_with("discovery.") => match source {

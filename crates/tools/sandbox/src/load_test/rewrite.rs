@@ -307,7 +307,7 @@ impl Rewriter<'_> {
             self.result.pipeline.batch_deadline = DEFAULT_BATCH_DEADLINE;
             self.note(block, location, &format!("gets a writer, because {reason}"));
             self.summary.warnings.insert(format!(
-                "{reason}, so the receiver and the volume are sized for sending all scraped samples that way, \
+                "{reason}, so the backend and the volume are sized for sending all scraped samples that way, \
                  before any filter"
             ));
         }

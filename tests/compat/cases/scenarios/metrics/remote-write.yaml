@@ -414,7 +414,7 @@ cases:
           - {labels: {__name__: d, cluster: c, A: upper}, value: 5}
 differences:
   - summary: "`send_native_histograms` defaults to `true`. Alloy drops native histograms by default, but sends their exemplars."
-    reason: Scraped and pushed histograms are not discarded. If they are turned off, so are their exemplars, which receivers would reject.
+    reason: Scraped and pushed histograms are not discarded. If they are turned off, so are their exemplars, which backends would reject.
     cases: [exemplars-of-unsent-histograms, exemplars-and-histograms]
   - summary: "A zero `remote_timeout` in `prometheus.remote_write` is an error at load time. Alloy loads it, and every request times out."
     reason: "The error names the argument at load time. Alloy starts, but delivers nothing."

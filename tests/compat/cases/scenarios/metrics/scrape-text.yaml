@@ -670,5 +670,5 @@ differences:
     reason: One invalid series does not discard the other data of the target.
     cases: [invalid-series]
   - summary: If a body contains a series twice with its labels in different orders, only the first value is sent. Alloy sends both.
-    reason: Receivers reject two values for one timestamp.
+    reason: Backends reject two values for one timestamp.
     cases: [conflicting-values]

@@ -393,7 +393,7 @@ differences:
     cases: [zero-threshold]
   - summary: "Remote write 1.0 cannot carry histograms with custom buckets. The collector drops their exemplars too, and Alloy sends the exemplars
       alone."
-    reason: "The exemplars refer to a series that the receiver does not have."
+    reason: "The exemplars refer to a series that the backend does not have."
     cases: ['types \[.* > convert_classic_histograms_to_nhcb = true\]']
   - summary: "`otelcol.exporter.prometheus` adds up deltas. Alloy drops them."
     reason: "Several SDKs and connectors send only deltas."

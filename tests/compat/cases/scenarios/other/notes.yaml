@@ -110,7 +110,7 @@ differences:
   - summary: "There are no metrics of Alloy's write-ahead logs: `prometheus_tsdb_wal_*`, `prometheus_wal_watcher_*`, `loki_write_wal_*`,
       `loki_write_last_read_timestamp`, `prometheus_remote_write_data_replay_duration_seconds` and `prometheus_remote_write_wal_*`, except for
       `samples_appended_total` and `storage_active_series`."
-    reason: "Disk queues replace these logs, and have their own [alerts](../operate/alerts.md). Samples that a receiver rejects as out of order count in
+    reason: "Disk queues replace these logs, and have their own [alerts](../operate/alerts.md). Samples that a backend rejects as out of order count in
       `prometheus_remote_storage_samples_failed_total`."
   - summary: "There are no `go_*`, `alloy_labelstore_*`, `alloy_fanout_mapping_store_*`, `loki_relabel_cache_*` or `pyroscope_relabel_cache_*` metrics,
       and no `alloy_prometheus_relabel_cache_ttl_evictions`."
@@ -122,7 +122,7 @@ differences:
       Alloy reads it from the start under each path."
     reason: "No line is sent twice. Lines get the new path, and among links the shortest path that is not a symbolic link."
   - summary: "Invalid UTF-8 in files, container logs and the journal becomes U+FFFD. Alloy sends the bytes unchanged."
-    reason: "Loki's and OTLP's protocols define a line as a UTF-8 string, and an OTLP receiver can reject the whole request. For files in another
+    reason: "Loki's and OTLP's protocols define a line as a UTF-8 string, and an OTLP backend can reject the whole request. For files in another
       encoding, set `encoding`."
   - summary: "`loki.source.syslog` skips an octet-counted message above `max_message_length`. Alloy stops parsing the connection."
     reason: "Later messages on the connection are not lost."

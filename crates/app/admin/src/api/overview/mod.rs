@@ -196,7 +196,7 @@ fn describe_flow(signals: &[SignalFlow], gaps: Gaps) -> String {
     if !delayed.is_empty() {
         impairments.push(format!("delivery of {} is delayed", findings::enumerate(&delayed)));
     } else if gaps.is_delivery_failing {
-        impairments.push("delivery to a receiver is failing".to_owned());
+        impairments.push("delivery to a backend is failing".to_owned());
     }
 
     if !impairments.is_empty() {

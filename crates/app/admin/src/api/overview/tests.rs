@@ -136,7 +136,7 @@ fn headline_names_every_impairment() {
     );
     assert_eq!(
         describe_flow(&flowing, Gaps { is_delivery_failing: true, ..none }),
-        "Delivery to a receiver is failing"
+        "Delivery to a backend is failing"
     );
     assert_eq!(
         describe_flow(&delayed, Gaps { has_rejections: true, ..none }),

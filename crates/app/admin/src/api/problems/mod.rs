@@ -21,7 +21,7 @@ use local::{problem, target_problem, unread_files};
 
 const DEAD_END: &str = "A pipeline sends nothing";
 const DELIVERY_FAILING: &str = "Delivery to an endpoint is failing";
-const LARGE_SHARE_REJECTED: &str = "A receiver rejects a large share of the data";
+const LARGE_SHARE_REJECTED: &str = "A backend rejects a large share of the data";
 /// The number of different errors that one problem lists for its nodes.
 const MAX_ERRORS: usize = 5;
 

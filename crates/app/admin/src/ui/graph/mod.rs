@@ -1,4 +1,4 @@
-//! `/graph`: the data flow between components, from sources on the left to destinations on the right.
+//! `/graph`: the data flow between components, from sources on the left to backends on the right.
 
 mod draw;
 mod layout;
@@ -119,7 +119,7 @@ fn retain_connected(visible: &mut Vec<&ComponentInfo>, focus: &str) {
 
 fn subject(module: &str) -> Line {
     if module.is_empty() {
-        return text("Data flows from sources on the left to destinations on the right.");
+        return text("Data flows from sources on the left to backends on the right.");
     }
     vec![
         Inline::Text("Components inside ".to_owned()),

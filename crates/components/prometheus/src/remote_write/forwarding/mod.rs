@@ -318,7 +318,7 @@ async fn receive(
 ) -> Result<Bytes, CallRejection> {
     let receiver = receiver.upgrade().ok_or("the component has stopped")?;
     if own_group != Some(frame.group) {
-        return Err("the component writes to another destination".into());
+        return Err("the component writes to another backend".into());
     }
     if now_ms() > frame.expires_at {
         return Err("the frame has expired".into());
