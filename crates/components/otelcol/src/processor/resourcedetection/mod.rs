@@ -2,8 +2,8 @@
 
 mod arguments;
 mod clouds;
+mod local;
 mod platforms;
-mod system;
 mod unsupported;
 
 use std::sync::{Arc, OnceLock};
@@ -197,8 +197,8 @@ async fn run_detector(
 ) -> Result<DetectedAttributes, ClassifiedError> {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
     match detector {
-        Detector::Env => Ok(system::parse_env_attributes(&variable(ENV_ATTRIBUTES))?),
-        Detector::System => Ok(system::detect_system(&arguments.system)),
+        Detector::Env => Ok(local::parse_env_attributes(&variable(ENV_ATTRIBUTES))?),
+        Detector::System => Ok(local::detect_system(&arguments.system)),
         Detector::KubernetesNode => {
             let settings = &arguments.kubernetes_node;
             let node = variable(&settings.node_from_env_var);
