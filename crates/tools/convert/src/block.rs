@@ -445,9 +445,8 @@ pub fn component(name: &str, label: &str, body: &Body, report: &mut Report) -> O
 
     let schema = Some((registration.arguments)());
     let mut body = body.clone();
-    let effects = schema.filter(|_| report.omits_ineffective_defaults);
     conventions::implicit_arguments(name)
-        .for_each(|(location, arguments)| body.add_implicit_arguments(location, arguments, effects));
+        .for_each(|(location, arguments)| body.add_implicit_arguments(location, arguments, schema));
 
     let full_text = body.render(&[name], schema, None).into_block(name, Some(label), body.line, report);
     match decode(registration, &full_text) {

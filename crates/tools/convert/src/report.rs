@@ -16,9 +16,6 @@ pub struct Report {
     pub(crate) catalog: Catalog,
     pub(crate) lines: Vec<String>,
     has_errors: bool,
-    /// Whether to omit arguments without effect that the source does not set. Alloy's converters write them,
-    /// so the test that compares the output with theirs disables this.
-    pub(crate) omits_ineffective_defaults: bool,
     /// The included files in order. Their lines are numbered as if they followed the main file.
     included_files: Vec<IncludedFile>,
     /// The source lines of the written blocks.
@@ -38,7 +35,6 @@ impl Report {
             catalog: Catalog(families),
             lines: Vec::new(),
             has_errors: false,
-            omits_ineffective_defaults: true,
             included_files: Vec::new(),
             origins: Origins::default(),
         }

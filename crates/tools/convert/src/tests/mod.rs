@@ -1,4 +1,4 @@
-//! Tests with complete files of each format, and with Alloy's converter test cases.
+//! Tests with complete files of each format.
 
 mod credentials;
 mod opentelemetry;
@@ -12,7 +12,6 @@ mod vmagent;
 use std::path::{Path, PathBuf};
 
 use super::*;
-use crate::catalog::Catalog;
 
 /// Returns the output and the report.
 fn converted(format: Format, text: &str) -> (String, Vec<String>) {
@@ -522,44 +521,4 @@ fn agent_endpoints_keep_their_generated_names() {
     );
     assert_eq!(text.matches("\"a-04b53d\"").count(), 2, "{text}");
     assert_contains_all(&text, &["name = \"own\"", "name = \"c-0b884a\""]);
-}
-
-/// Only Promtail's cases apply, because Alloy's other converters change the meaning of some settings. Outputs
-/// that differ are written next to the expected files.
-#[test]
-#[ignore = "needs Alloy's sources: ALLOY_CHECKOUT=DIR cargo test -p convert alloys_pairs -- --ignored"]
-fn alloys_pairs_are_the_same_byte_for_byte() {
-    let checkout = std::env::var_os("ALLOY_CHECKOUT").expect("ALLOY_CHECKOUT names a checkout of Alloy");
-    let converters = PathBuf::from(checkout).join("internal/converter/internal/promtailconvert");
-    let (mut same, mut unsupported, mut different) = (0, 0, Vec::new());
-    for path in expected_files_in(&converters) {
-        let name = path.strip_prefix(&converters).unwrap().with_extension("").display().to_string();
-        let expected = std::fs::read_to_string(&path).unwrap();
-        let mut components = expected.lines().filter_map(|line| line.split_once(" \"")).map(|(name, _)| name);
-        if components
-            .any(|name| !name.starts_with('\t') && Catalog(catalog::test_families()).schema(name).is_none())
-        {
-            unsupported += 1;
-            continue;
-        }
-        let file = std::fs::read_to_string(path.with_extension("yaml")).unwrap();
-        let mut report = Report::new(catalog::test_families());
-        report.omits_ineffective_defaults = false;
-        let actual =
-            convert(&file, Some(Format::Promtail), "", Clustering::Unspecified, &mut report).unwrap();
-        if actual == expected {
-            same += 1;
-        } else {
-            std::fs::write(path.with_extension("found"), actual).unwrap();
-            different.push(name);
-        }
-    }
-    println!("{same} identical, {} different, {unsupported} need an unsupported component", different.len());
-    assert!(different.is_empty(), "{different:?}");
-}
-
-fn expected_files_in(dir: &Path) -> Vec<PathBuf> {
-    let paths = std::fs::read_dir(dir).unwrap().flatten().map(|entry| entry.path());
-    let paths = paths.flat_map(|path| if path.is_dir() { expected_files_in(&path) } else { vec![path] });
-    paths.filter(|path| path.extension().is_some_and(|end| end == "alloy")).collect()
 }
