@@ -3,6 +3,6 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is how a test fails
 
 mod mock_cluster;
-mod real_brokers;
 mod support;
+mod system;
 mod tls;

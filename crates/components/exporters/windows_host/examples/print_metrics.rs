@@ -1,4 +1,4 @@
-//! Prints the series of all collectors, and their errors as comments. The tests in `tests/wine` run this
+//! Prints the series of all collectors, and their errors as comments. The tests in `tests/system` run this
 //! program, because it cross-compiles much faster than the collector.
 
 use std::process::ExitCode;

@@ -175,4 +175,4 @@ impl Ebpf {
 
 #[cfg(test)]
 #[cfg(target_os = "linux")]
-mod tests;
+mod system;

@@ -6,6 +6,6 @@ mod client;
 mod completion;
 mod diagnostics;
 mod navigation;
-#[cfg(target_os = "linux")]
-mod neovim;
 mod protocol;
+#[cfg(target_os = "linux")]
+mod system;

@@ -2,9 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is a test failure
 
-mod engine;
-mod local_cluster;
-mod mock;
 mod receiver;
+mod system;
 mod targets;
 mod verifier;

@@ -362,4 +362,6 @@ async fn copy(
 }
 
 #[cfg(test)]
+mod system;
+#[cfg(test)]
 mod tests;

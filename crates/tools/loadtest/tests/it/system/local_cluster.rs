@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::mock::{BEHAVIOR, binary};
+use super::mock::{BEHAVIOR, binary};
 use loadtest::local_cluster::{ClusterError, ClusterOptions, Launch, LocalCluster, Node, Startup, State};
 use process_kit::process::ProcessError;
 

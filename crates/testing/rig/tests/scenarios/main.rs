@@ -1,4 +1,4 @@
-//! The command line of the rigs. `tests/system` runs them with a real collector.
+//! The command line of the rigs. The tests of the root package run them with a real collector.
 
 #![allow(clippy::unwrap_used, clippy::expect_used)] // a panic is a test failure
 

@@ -32,8 +32,8 @@ pub fn binary(dir: &Path) -> PathBuf {
     let path = dir.join("collector");
     let test_binary = std::env::current_exe().unwrap();
     let script = format!(
-        "#!/bin/sh\n{ARGUMENTS}=$(printf '%s\\n' \"$@\")\nexport {ARGUMENTS}\nexec '{}' --exact \
-         mock::process --nocapture\n",
+        "#!/bin/sh\n{ARGUMENTS}=$(printf '%s\\n' \"$@\")\nexport {ARGUMENTS}\nexec '{}' --ignored \
+         --exact system::mock::process --nocapture\n",
         test_binary.display()
     );
     let written = dir.join("collector.sh");
@@ -46,10 +46,11 @@ pub fn binary(dir: &Path) -> PathBuf {
     path
 }
 
-/// The entry point of the mock process. It does nothing in a normal test run.
+/// The entry point of the mock process.
 #[test]
+#[ignore = "the entry point of a child process"]
 fn process() {
-    let Ok(arguments) = std::env::var(ARGUMENTS) else { return };
+    let arguments = std::env::var(ARGUMENTS).unwrap();
     println!("started as {} with\n{arguments}", std::process::id());
     let behavior = std::env::var(BEHAVIOR).unwrap_or_default();
     let value = |flag: &str| {

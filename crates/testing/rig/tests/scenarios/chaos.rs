@@ -4,7 +4,7 @@ use std::process::Output;
 
 use crate::{rig, text};
 
-const FAILING_COLLECTOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/failing-collector");
+const FAILING_COLLECTOR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scenarios/failing-collector");
 
 fn chaos(arguments: &[&str]) -> Output {
     rig("chaos", arguments)

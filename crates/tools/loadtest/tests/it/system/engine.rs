@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use crate::mock::{BEHAVIOR, binary};
+use super::mock::{BEHAVIOR, binary};
 use loadtest::engine::{EngineError, EngineOptions, Outcome, run};
 use loadtest::load::Load;
 use loadtest::report::{GuaranteeCheck, Report, StepReport, table};
@@ -14,10 +14,11 @@ use process_kit::process::Process;
 /// The variable with the directory of a run in a subprocess. If it is unset, [`run_process`] does nothing.
 const RUN_DIR: &str = "RUN_DIR";
 
-/// The entry point of a run in a subprocess that can be signaled. It does nothing in a normal test run.
+/// The entry point of a run in a subprocess that can be signaled.
 #[tokio::test]
+#[ignore = "the entry point of a child process"]
 async fn run_process() {
-    let Some(dir) = std::env::var_os(RUN_DIR) else { return };
+    let dir = std::env::var_os(RUN_DIR).unwrap();
     let dir = Path::new(&dir);
     let options = EngineOptions { dir: Some(dir.join("cluster")), ..options(dir) };
     let outcome =
@@ -61,7 +62,9 @@ fn violations(report: &Report) -> Vec<(&str, &GuaranteeCheck)> {
 async fn interrupted_run_stops_nodes_and_reports_partially() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = tokio::process::Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "engine::run_process", "--nocapture"]).env(RUN_DIR, dir.path());
+    command
+        .args(["--ignored", "--exact", "system::engine::run_process", "--nocapture"])
+        .env(RUN_DIR, dir.path());
     let running = Process::spawn("run", command, &dir.path().join("log")).unwrap();
     let log = || std::fs::read_to_string(running.log()).unwrap();
     // Wait for the second status line.

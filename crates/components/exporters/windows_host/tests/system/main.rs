@@ -230,7 +230,7 @@ fn performance_counters_are_read_from_a_mock_library() {
     let program = directory.path().join("print_metrics.exe");
     fs::copy(example(), &program).unwrap();
 
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/wine/pdh_mock.c");
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/system/pdh_mock.c");
     run(Command::new("x86_64-w64-mingw32-gcc")
         .args(["-shared", source, "-o"])
         .arg(directory.path().join("pdh.dll")));

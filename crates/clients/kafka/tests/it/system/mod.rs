@@ -1,0 +1,3 @@
+//! Tests with real servers.
+
+mod real_brokers;
