@@ -24,9 +24,12 @@ use clap::{Parser, Subcommand};
 #[derive(Parser)]
 #[command(name = "cargo xtask e2e", bin_name = "cargo xtask e2e", disable_help_subcommand = true)]
 struct Options {
-    /// Scenarios to run [default: all]
+    /// Scenarios to run [default: all but the optional ones]
     #[arg(value_name = "SCENARIO")]
     scenarios: Vec<String>,
+    /// Run the optional scenarios, which need an optimized build or many pods
+    #[arg(long, conflicts_with = "scenarios")]
+    optional: bool,
     /// Print the scenarios and exit
     #[arg(long)]
     list: bool,

@@ -111,10 +111,10 @@ impl<'a> Suite<'a> {
         lane: &'static [Scenario],
         disruptive: bool,
     ) -> impl Iterator<Item = &'static Scenario> {
-        let names = &self.options.scenarios;
+        let Options { scenarios: names, optional, .. } = self.options;
         lane.iter().filter(move |scenario| {
-            let is_named =
-                names.is_empty() && !scenario.is_optional || names.iter().any(|name| name == scenario.name);
+            let is_named = names.is_empty() && scenario.is_optional == *optional
+                || names.iter().any(|name| name == scenario.name);
             is_named && scenario.is_disruptive == disruptive
         })
     }

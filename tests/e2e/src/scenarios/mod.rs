@@ -35,7 +35,7 @@ pub struct Scenario {
     pub requirement: Requirement,
     /// Whether it affects other installations, and therefore runs alone.
     pub is_disruptive: bool,
-    /// Whether it runs only if it is named, because it needs an optimized build or many pods.
+    /// Whether it runs only by name or with `--optional`, because it needs an optimized build or many pods.
     pub is_optional: bool,
 }
 

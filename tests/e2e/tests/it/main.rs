@@ -23,6 +23,7 @@ fn every_scenario_is_documented() {
 fn invalid_arguments_are_rejected_before_a_cluster_starts() {
     for (arguments, message) in [
         (&["instal"][..], "unknown scenario `instal`"),
+        (&["--optional", "install"], "cannot be used with"),
         (&["--collector", "missing"], "--collector: cannot open missing"),
         (&["--image", "missing"], "--image: cannot open missing"),
         (&["--kubeconfig", "missing"], "--load-image"),
