@@ -54,8 +54,11 @@ pub fn run(arguments: &[String]) -> Result<()> {
 }
 
 fn test(packages: &[Package], affected: &BTreeSet<&str>) -> Result<()> {
-    let selection = Selection { tier: Tier::First, arguments: package_flags(affected.iter().copied()) };
-    let mut summary = test_suite::run_selected(&selection)?;
+    let mut arguments = package_flags(affected.iter().copied());
+    let tested = packages.iter().filter(|package| affected.contains(package.name.as_str()));
+    arguments.extend(test_suite::first_tier_targets(tested));
+
+    let mut summary = test_suite::run_selected(&Selection { tier: Tier::First, arguments })?;
 
     let documented = packages.iter().filter(|package| package.runs_doctests);
     let documented = documented.map(|package| package.name.as_str()).filter(|name| affected.contains(name));

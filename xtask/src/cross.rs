@@ -1,4 +1,4 @@
-//! Sets up Cargo for other targets, and implements `cargo xtask cross-check`.
+//! Sets up Cargo for other targets, and lints the collector for them.
 //!
 //! Zig compiles the C dependencies and links, except for Windows, which uses MinGW. If rustup has not
 //! installed a target's standard library, Cargo builds it from source.
@@ -20,7 +20,8 @@ pub const LINUX_ARM64: &str = "aarch64-unknown-linux-musl";
 pub const WINDOWS: &str = "x86_64-pc-windows-gnu";
 /// macOS, which can only be checked, because linking requires Apple's SDK.
 const MACOS: &str = "aarch64-apple-darwin";
-const TARGETS: [&str; 4] = [LINUX_AMD64, LINUX_ARM64, WINDOWS, MACOS];
+/// All supported targets.
+pub const TARGETS: [&str; 4] = [LINUX_AMD64, LINUX_ARM64, WINDOWS, MACOS];
 
 /// The compilers for Windows, each with its Debian package.
 pub const MINGW: [(&str, &str); 2] = [
@@ -33,36 +34,24 @@ pub const BUILD_TOOLS: [(&str, &str); 3] = [("cmake", "cmake"), ("make", "make")
 /// The location of the standard library's source in a sysroot.
 const SOURCE: &str = "lib/rustlib/src";
 
-/// Runs Clippy on the collector for each target, or for all targets if there are none. For macOS, it also
-/// type-checks xtask and the tests.
+/// Runs Clippy on the collector for a target. For macOS, it also type-checks xtask and the tests.
 ///
 /// # Errors
-/// Fails if a target is unknown, a tool is missing, Clippy reports a warning or the code does not compile.
-pub fn check(targets: &[String]) -> Result<()> {
-    let targets =
-        if targets.is_empty() { TARGETS.to_vec() } else { targets.iter().map(String::as_str).collect() };
-    let mut prerequisites = Prerequisites::default();
-    for target in &targets {
-        require(target, &mut prerequisites)?;
+/// Fails if the target is unknown, a tool is missing, Clippy reports a warning or the code does not compile.
+pub fn check(target: &str) -> Result<()> {
+    let mut clippy = cargo("clippy", target)?;
+    clippy.args(["--locked", "--package", "collector", "--", "-Dwarnings"]);
+    if target == WINDOWS {
+        // MinGW has no native thread-local storage, and Clippy then reports even `const` initializers.
+        clippy.arg("-Aclippy::missing_const_for_thread_local");
     }
-    prerequisites.check()?;
-    for target in targets {
-        eprintln!("checking {target}");
+    run::succeed(&mut clippy)?;
 
-        let mut clippy = cargo("clippy", target)?;
-        clippy.args(["--locked", "--package", "collector", "--", "-Dwarnings"]);
-        if target == WINDOWS {
-            // MinGW has no native thread-local storage, and Clippy then reports even `const` initializers.
-            clippy.arg("-Aclippy::missing_const_for_thread_local");
-        }
-        run::succeed(&mut clippy)?;
-
-        // `cargo xtask test` builds all of this on macOS. Warnings are allowed, because the tests that need
-        // Linux leave their shared code unused.
-        if target == MACOS {
-            let arguments = ["--locked", "--workspace", "--bins", "--tests", "--keep-going"];
-            run::succeed(cargo("check", target)?.args(arguments))?;
-        }
+    // `cargo xtask test` builds these on macOS. Warnings are allowed, because the tests that need Linux leave
+    // their shared code unused.
+    if target == MACOS {
+        let arguments = ["--locked", "--workspace", "--bins", "--tests", "--keep-going"];
+        run::succeed(cargo("check", target)?.args(arguments))?;
     }
     Ok(())
 }

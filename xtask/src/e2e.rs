@@ -1,5 +1,8 @@
 //! `cargo xtask e2e`: builds and runs the Kubernetes end-to-end suite in `tests/e2e`.
 
+use std::path::PathBuf;
+use std::process::Command;
+
 use anyhow::Result;
 
 use crate::run;
@@ -18,4 +21,20 @@ pub fn run(arguments: &[String]) -> Result<()> {
     let mut suite = run::cargo();
     suite.current_dir(std::env::current_dir()?).args(["run", "--quiet", "--package", "e2e", "--"]);
     run::succeed(suite.args(arguments))
+}
+
+/// Returns the directory of the suite's own cluster.
+pub fn cluster_directory() -> PathBuf {
+    run::target_dir().join("e2e/cluster")
+}
+
+/// Returns why this machine cannot run that cluster, if it cannot.
+pub fn unsupported_reason() -> Option<String> {
+    let mut script = Command::new(run::root().join("tests/e2e/scripts/cluster.sh"));
+
+    match script.arg("check").arg(cluster_directory()).output() {
+        Ok(output) if output.status.success() => None,
+        Ok(output) => Some(String::from_utf8_lossy(&output.stdout).trim().to_owned()),
+        Err(error) => Some(format!("cannot start tests/e2e/scripts/cluster.sh: {error}")),
+    }
 }

@@ -24,13 +24,11 @@ To use existing binaries, set these variables:
   PROMETHEUS            Prometheus 3
 ";
 
-/// The required programs, each with its Debian package.
-pub const TOOLS: [(&str, &str); 4] = [
-    ("mke2fs", "e2fsprogs"),
-    ("mmdebstrap", "mmdebstrap"),
-    ("qemu-aarch64", "qemu-user"),
-    ("qemu-system-x86_64", "qemu-system-x86"),
-];
+/// The programs that the guest requires, each with its Debian package.
+pub const GUEST_TOOLS: [(&str, &str); 3] =
+    [("mke2fs", "e2fsprogs"), ("mmdebstrap", "mmdebstrap"), ("qemu-system-x86_64", "qemu-system-x86")];
+/// The program that runs the arm64 build, with its Debian package.
+pub const ARM64_TOOLS: [(&str, &str); 1] = [("qemu-aarch64", "qemu-user")];
 
 /// The only check that runs without the guest.
 const ARM64: &str = "arm64";
@@ -46,7 +44,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     }
 
     let mut prerequisites = Prerequisites::default();
-    for (program, package) in TOOLS {
+    for (program, package) in GUEST_TOOLS.into_iter().chain(ARM64_TOOLS) {
         prerequisites.system(program, package);
     }
     prerequisites.check()?;
@@ -61,7 +59,11 @@ pub fn run(arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-fn check_arm64() -> Result<()> {
+/// Checks that the arm64 build scrapes and delivers.
+///
+/// # Errors
+/// Fails if the build or the check fails.
+pub fn check_arm64() -> Result<()> {
     let arch = Arch::parse(ARM64)?;
     let binary = binary_from("COLLECTOR_TEST_ARM64", || build_quick(arch, "dev"))?;
 
@@ -70,7 +72,11 @@ fn check_arm64() -> Result<()> {
     Ok(())
 }
 
-fn check_in_guest(checks: &[&String]) -> Result<()> {
+/// Runs the named checks in the guest, or all.
+///
+/// # Errors
+/// Fails if a build or a check fails.
+pub fn check_in_guest(checks: &[&String]) -> Result<()> {
     let arch = Arch::parse("amd64")?;
     let directory = run::target_dir().join("hosts");
     let quick = binary_from("COLLECTOR_TEST_QUICK", || build_quick(arch, "quick"))?;
@@ -81,7 +87,7 @@ fn check_in_guest(checks: &[&String]) -> Result<()> {
     script.env("FULL", binary_from("COLLECTOR_TEST_FULL", build_full)?);
     script.env("RELEASED", binary_from("RELEASED", upgrade::build)?);
     script.env("RELEASED_COMMIT", upgrade::PREVIOUS_RELEASE);
-    script.env("PROMETHEUS", binary_from("PROMETHEUS", tools::install_prometheus)?);
+    script.env("PROMETHEUS", binary_from("PROMETHEUS", || tools::PROMETHEUS.provide())?);
 
     run::succeed(script.arg(directory.join("guest")).args(checks))
 }

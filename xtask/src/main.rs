@@ -37,14 +37,15 @@ use anyhow::{Result, bail};
 const HELP: &str = "\
 cargo xtask COMMAND
 
-  test [ARGS]   run the first tier of the tests, or all with --full; see `cargo xtask test --help`
+  test [ARGS]   run the first tier of the tests, or all suites with --full; see `cargo xtask test --help`
   changed       lint and test the packages that your changes affect; see `cargo xtask changed --help`
   summary FILE… print one summary of the result files that `test` and .ci/run write
   debian [PKG]  only download the packages for tests, or the named packages
   tools         install the programs that test, check, advisories and docs run under target/tools; requires micromamba and Python
-  tools release install the programs that release and cross-check run; requires micromamba and pip
+  tools release install the programs that release runs; requires micromamba and pip
   tools prometheus
                 build the Prometheus that receives the samples of scenarios; requires Go
+  tools helm    install Helm, and print its path; requires micromamba
   check         check crate layering, test targets, dependencies, their features, GitHub workflows and scripts
   advisories    check the dependencies for security advisories; downloads the RustSec database
   docs          build the documentation site in target/book and check its links
@@ -54,13 +55,10 @@ cargo xtask COMMAND
   e2e [ARGS]    test the Helm chart on real Kubernetes; see `cargo xtask e2e --help`
   fuzz TARGET   fuzz the parsers of a target; see `cargo xtask fuzz --help`
   hosts [ARGS]  test the package and the images under systemd and Docker, and arm64; see `cargo xtask hosts --help`
-  upgrade       test a rolling upgrade from a release; see `cargo xtask upgrade --help`
   windows       build the Windows executable, or take --binary EXE, and test it under Wine;
                 --exporter tests only the system calls of prometheus.exporter.windows
   image         build the container image for one architecture; see `cargo xtask image --help`
   release       build and verify the release artifacts; see `cargo xtask release --help`
-  cross-check   run Clippy on the collector for the named targets, or for all supported targets;
-                for macOS, also type-check xtask and the tests
   reference     generate docs/reference from the component schemas
   pictures      start a three-node cluster and save UI screenshots in docs/; requires chromium
   proto         generate the Rust types for proto/*.proto
@@ -95,11 +93,9 @@ fn main() -> Result<()> {
         "e2e" => e2e::run(rest),
         "fuzz" => fuzz::run(rest),
         "hosts" => hosts::run(rest),
-        "upgrade" => upgrade::run(rest),
         "windows" => windows::run(rest),
         "image" => release::image::run(rest),
         "release" => release::run(rest),
-        "cross-check" => cross::check(rest),
         "pictures" => pictures::write(),
         "reference" => reference::write(),
         #[cfg(feature = "proto")]

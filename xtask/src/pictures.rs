@@ -17,6 +17,6 @@ pub fn write() -> Result<()> {
         "screenshots require a browser: install the Debian packages chromium and fonts-dejavu-core",
     )?;
     let mut scenario = run::cargo();
-    scenario.args(["test", "--test", "scenarios", "--", "browser_cluster"]);
+    scenario.args(["test", "--test", "system", "--", "browser_cluster"]);
     run::succeed(scenario.env("DOCS_PICTURES", run::root().join("docs/images")))
 }

@@ -14,7 +14,7 @@ const SLOWEST_TESTS: usize = 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Outcome {
     Passed,
-    /// The test did not run, or it confirmed a known fault.
+    /// The test did not run, because a prerequisite is missing.
     Skipped,
     /// The test passed after an attempt that missed a deadline.
     Flaky,

@@ -1,11 +1,13 @@
 //! Checks that no test is in a package whose manifest disables it. Packages without unit tests or doctests
 //! disable them to save build time, and Cargo would silently ignore a test that is added later.
+//! It also checks that the name of a production module does not move its tests out of the first tier.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
 
+use crate::test_suite::TIER_DIRECTORIES;
 use crate::{run, workspace};
 
 /// The first word after a fence that Rustdoc runs or compiles.
@@ -30,7 +32,8 @@ pub fn check() -> Result<()> {
 
         let manifest = package.directory.join("Cargo.toml");
         let is_untested_binary = package.untested_binaries.iter().any(|path| file.starts_with(path));
-        if (is_untested_binary || !package.runs_unit_tests) && has_unit_test(&source) {
+        let runs_unit_tests = package.tests_library || !package.tested_binaries.is_empty();
+        if (is_untested_binary || !runs_unit_tests) && has_unit_test(&source) {
             violations.push(format!("{}: remove `test = false` from {}", file.display(), manifest.display()));
         }
         if !package.runs_doctests && has_doctest(&source) {
@@ -40,10 +43,21 @@ pub fn check() -> Result<()> {
                 manifest.display()
             ));
         }
+        if is_in_tier_by_accident(file.strip_prefix(&package.directory)?, &source) {
+            violations.push(format!("{}: rename the module, whose name selects a tier", file.display()));
+        }
     }
 
-    ensure!(violations.is_empty(), "tests that never run:\n  {}", violations.join("\n  "));
+    ensure!(violations.is_empty(), "tests that do not run in the first tier:\n  {}", violations.join("\n  "));
     Ok(())
+}
+
+/// Returns whether a file has production code with tests, and a path that selects a tier.
+fn is_in_tier_by_accident(file: &Path, source: &str) -> bool {
+    let module = file.with_extension("");
+    let selects_tier = module.iter().any(|name| TIER_DIRECTORIES.iter().any(|tier| name == *tier));
+
+    selects_tier && source.lines().any(|line| line == "#[cfg(test)]")
 }
 
 fn has_unit_test(source: &str) -> bool {
@@ -70,6 +84,16 @@ mod tests {
         assert!(has_doctest("/// ```\n/// run();\n/// ```\n"));
         assert!(!has_doctest("//! ```text\n//! a diagram\n//! ```\n"));
         assert!(has_doctest("/// ```text\n/// ```\n    /// ```no_run\n    /// ```\n"));
+    }
+
+    #[test]
+    fn only_test_modules_may_be_named_after_a_tier() {
+        let production = "fn detect() {}\n\n#[cfg(test)]\nmod tests {}\n";
+
+        assert!(is_in_tier_by_accident(Path::new("src/system.rs"), production));
+        assert!(is_in_tier_by_accident(Path::new("src/scenarios/drain.rs"), production));
+        assert!(!is_in_tier_by_accident(Path::new("src/file_system.rs"), production));
+        assert!(!is_in_tier_by_accident(Path::new("src/system/mod.rs"), "#[test]\nfn attaches() {}\n"));
     }
 
     #[test]

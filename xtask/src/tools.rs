@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, bail};
 use crate::run;
 
 /// A program that xtask installs under `target/tools`.
-struct Tool {
+pub struct Tool {
     name: &'static str,
     version: &'static str,
     source: Source,
@@ -22,6 +22,11 @@ enum Source {
     CondaOrCrate,
     /// A Go package, and its build tags.
     Go(&'static str, &'static str),
+    /// Like `Go`, but built in a module of its own. `go install` rejects `replace` directives, and cannot
+    /// rename a program.
+    GoDependency(&'static str, &'static str),
+    /// A Git repository, whose version is a commit.
+    Git(&'static str),
     /// A PyPI package from the program's authors, and the directory of the program in that package.
     Wheel(&'static str, &'static str),
     /// The PyPI package of the tool's name, in a virtual environment. It runs on the machine's Python, so it
@@ -35,11 +40,32 @@ const TEST_RUNNER: Tool = Tool { name: NEXTEST, version: "0.9.132", source: Sour
 
 /// Prometheus 3.16, which neither Debian 12 nor conda-forge has. A receiver needs no service discovery, which
 /// is most of the build.
-const PROMETHEUS: Tool = Tool {
-    name: "prometheus",
-    version: "0.316.0",
-    source: Source::Go("github.com/prometheus/prometheus/cmd/prometheus", "remove_all_sd"),
+pub const PROMETHEUS: Tool =
+    Tool { name: "prometheus", version: "0.316.0", source: Source::Go(PROMETHEUS_PACKAGE, "remove_all_sd") };
+const PROMETHEUS_PACKAGE: &str = "github.com/prometheus/prometheus/cmd/prometheus";
+
+/// The Prometheus whose series the acceptance checks compare with the collector's.
+pub const PROMETHEUS_FOR_KUBERNETES: Tool = Tool {
+    name: "prometheus-for-kubernetes",
+    version: PROMETHEUS.version,
+    source: Source::GoDependency(PROMETHEUS_PACKAGE, "remove_all_sd,enable_kubernetes_sd"),
 };
+
+/// The minor version that [`KUBE_PROMETHEUS`] deploys.
+pub const PROMETHEUS_OPERATOR: Tool = Tool {
+    name: "prometheus-operator",
+    version: "0.94.2",
+    source: Source::GoDependency("github.com/prometheus-operator/prometheus-operator/cmd/operator", ""),
+};
+
+/// kube-prometheus 0.19.0, whose monitors the acceptance checks migrate.
+pub const KUBE_PROMETHEUS: Tool = Tool {
+    name: "kube-prometheus",
+    version: "799f3d73b5adf5758c3119c9201d9f417accb6d0",
+    source: Source::Git("https://github.com/prometheus-operator/kube-prometheus"),
+};
+
+const HELM: Tool = Tool { name: "helm", version: "4.2.0", source: Source::Conda("kubernetes-helm") };
 
 /// The programs that `test`, `check`, `advisories` and `docs` run.
 const CHECK_TOOLS: &[Tool] = &[
@@ -53,9 +79,8 @@ const CHECK_TOOLS: &[Tool] = &[
     Tool { name: "shellcheck", version: "0.11.0", source: Source::Conda("shellcheck") },
 ];
 
-/// The programs that `release` and `cross-check` run.
-const RELEASE_TOOLS: &[Tool] =
-    &[CARGO_ZIGBUILD, Tool { name: "helm", version: "4.2.0", source: Source::Conda("kubernetes-helm") }, ZIG];
+/// The programs that `release` runs.
+const RELEASE_TOOLS: &[Tool] = &[CARGO_ZIGBUILD, HELM, ZIG];
 
 const CARGO_ZIGBUILD: Tool =
     Tool { name: "cargo-zigbuild", version: "0.25.1", source: Source::Wheel("cargo-zigbuild", "bin") };
@@ -69,10 +94,16 @@ pub fn install(arguments: &[String]) -> Result<()> {
     let tools = match arguments {
         [] => CHECK_TOOLS,
         [group] if group == "release" => RELEASE_TOOLS,
-        [group] if group == "prometheus" => return install_prometheus().map(drop),
-        _ => bail!("usage: cargo xtask tools [release | prometheus]"),
+        [group] if group == "prometheus" => return print_path(&PROMETHEUS),
+        [group] if group == "helm" => return print_path(&HELM),
+        _ => bail!("usage: cargo xtask tools [release | prometheus | helm]"),
     };
     install_missing(tools)
+}
+
+fn print_path(tool: &Tool) -> Result<()> {
+    println!("{}", tool.provide()?.display());
+    Ok(())
 }
 
 /// Installs the programs that compile and link for musl, unless they are in `PATH`.
@@ -92,21 +123,7 @@ fn install_missing(tools: &[Tool]) -> Result<()> {
 /// # Errors
 /// Fails if the download or the build fails.
 pub fn install_test_runner() -> Result<()> {
-    if TEST_RUNNER.is_installed() {
-        return Ok(());
-    }
-    TEST_RUNNER.install()
-}
-
-/// Installs the pinned Prometheus, and returns its path.
-///
-/// # Errors
-/// Fails if Go is missing, or the download or the build fails.
-pub fn install_prometheus() -> Result<PathBuf> {
-    if !PROMETHEUS.is_installed() {
-        PROMETHEUS.install()?;
-    }
-    PROMETHEUS.find().context("cannot locate the installed Prometheus")
+    TEST_RUNNER.provide().map(drop)
 }
 
 /// Returns a command that installs a conda-forge package into a new directory.
@@ -153,6 +170,17 @@ pub fn find_in_path(name: &str) -> Option<PathBuf> {
 }
 
 impl Tool {
+    /// Installs the pinned version unless it is installed, and returns its path.
+    ///
+    /// # Errors
+    /// Fails if the installer is missing, or the download or the build fails.
+    pub fn provide(&self) -> Result<PathBuf> {
+        if !self.is_installed() {
+            self.install()?;
+        }
+        self.find().with_context(|| format!("cannot locate the installed {}", self.name))
+    }
+
     fn prefix(&self) -> PathBuf {
         run::target_dir().join("tools").join(format!("{}-{}", self.name, self.version))
     }
@@ -169,10 +197,7 @@ impl Tool {
         }
 
         eprintln!("installing {} {}", self.name, self.version);
-        if matches!(self.source, Source::Python) {
-            run::succeed(Command::new("python3").args(["-m", "venv"]).arg(&prefix))
-                .with_context(|| format!("cannot install {}; it needs Python 3.15 with venv", self.name))?;
-        }
+        self.prepare(&prefix).with_context(|| format!("cannot install {}", self.name))?;
 
         let mut command = self.install_command(&prefix);
         let installer = command.get_program().display().to_string();
@@ -191,6 +216,30 @@ impl Tool {
         Ok(std::fs::write(prefix.join("installed"), "")?)
     }
 
+    /// Creates the environment, module or repository that the installation fills.
+    fn prepare(&self, prefix: &Path) -> Result<()> {
+        match self.source {
+            Source::Python => run::succeed(Command::new("python3").args(["-m", "venv"]).arg(prefix))
+                .context("it needs Python 3.15 with venv"),
+            Source::GoDependency(package, _) => {
+                std::fs::create_dir_all(prefix)?;
+                let go =
+                    |arguments: &[&str]| run::output(Command::new("go").current_dir(prefix).args(arguments));
+
+                go(&["mod", "init", "tool"])?;
+                go(&["get", &format!("{package}@v{}", self.version)]).map(drop)
+            }
+            Source::Git(url) => {
+                let checkout = prefix.join(self.name);
+                run::succeed(Command::new("git").args(["init", "--quiet"]).arg(&checkout))?;
+
+                let fetch = ["fetch", "--quiet", "--depth=1", url, self.version];
+                run::succeed(Command::new("git").current_dir(checkout).args(fetch))
+            }
+            Source::Conda(_) | Source::CondaOrCrate | Source::Go(..) | Source::Wheel(..) => Ok(()),
+        }
+    }
+
     fn install_command(&self, prefix: &Path) -> Command {
         let Self { name, version, .. } = self;
         match self.source {
@@ -207,11 +256,19 @@ impl Tool {
                 cargo
             }
             Source::Go(package, tags) => {
-                let mut go = Command::new("go");
-                go.args(["install", "-gcflags=all=-dwarf=false", "-ldflags=-s -w", "-tags", tags]);
-                go.arg(format!("{package}@v{version}"));
-                go.env("GOBIN", run::root().join(prefix).join("bin")).env("CGO_ENABLED", "0");
+                let mut go = go_command("install", tags);
+                go.arg(format!("{package}@v{version}")).env("GOBIN", prefix.join("bin"));
                 go
+            }
+            Source::GoDependency(package, tags) => {
+                let mut go = go_command("build", tags);
+                go.current_dir(prefix).args(["-buildvcs=false", "-o", &format!("bin/{name}"), package]);
+                go
+            }
+            Source::Git(_) => {
+                let mut git = Command::new("git");
+                git.current_dir(prefix.join(name)).args(["checkout", "--quiet", version]);
+                git
             }
             Source::Wheel(package, _) => {
                 let mut pip = Command::new("python3");
@@ -233,11 +290,24 @@ impl Tool {
             return find_in_path(self.name);
         }
         let directory = match self.source {
-            Source::Conda(_) | Source::CondaOrCrate | Source::Go(..) | Source::Python => "bin",
+            Source::Conda(_)
+            | Source::CondaOrCrate
+            | Source::Go(..)
+            | Source::GoDependency(..)
+            | Source::Python => "bin",
+            Source::Git(_) => "",
             Source::Wheel(_, directory) => directory,
         };
         std::path::absolute(self.prefix().join(directory).join(self.name)).ok()
     }
+}
+
+/// Returns a command that builds a Go program. With equal flags, all builds share their compiled packages.
+fn go_command(subcommand: &str, tags: &str) -> Command {
+    let mut go = Command::new("go");
+    go.args([subcommand, "-gcflags=all=-dwarf=false", "-ldflags=-s -w", "-tags", tags])
+        .env("CGO_ENABLED", "0");
+    go
 }
 
 /// Collects missing prerequisites, so that one error lists all of them before a long build starts.

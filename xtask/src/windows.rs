@@ -36,8 +36,11 @@ pub fn run(arguments: &[String]) -> Result<()> {
     }
 }
 
-/// Runs the tests in `crates/components/exporters/windows_host/tests/wine`.
-fn test_exporter() -> Result<()> {
+/// Runs the tests in `crates/components/exporters/windows_host/tests/system`.
+///
+/// # Errors
+/// Fails if a required program is missing, or if the build or a test fails.
+pub fn test_exporter() -> Result<()> {
     const PACKAGE: &str = "--package=windows_host";
 
     check_tools()?;
@@ -46,12 +49,15 @@ fn test_exporter() -> Result<()> {
 
     let wine = Wine::start()?;
     let mut test = run::cargo();
-    test.args(["test", PACKAGE, "--test=wine", "--", "--ignored", "--test-threads=1", "--show-output"]);
+    test.args(["test", PACKAGE, "--test=system", "--", "--ignored", "--test-threads=1", "--show-output"]);
     run::succeed(wine.configure(&mut test).env("COLLECTOR_TEST_PRINT_METRICS", example))
 }
 
-/// Runs the scenarios in `tests/scenarios/windows.rs`.
-fn test_scenarios(binary: &Path) -> Result<()> {
+/// Runs the scenarios in `tests/system/windows`.
+///
+/// # Errors
+/// Fails if a required program is missing, or if a test fails.
+pub fn test_scenarios(binary: &Path) -> Result<()> {
     check_tools()?;
     let binary = binary.canonicalize().with_context(|| format!("cannot find {}", binary.display()))?;
 
@@ -59,14 +65,15 @@ fn test_scenarios(binary: &Path) -> Result<()> {
     let mut test = run::cargo();
     test.args([
         "test",
-        "--workspace",
-        "--test",
-        "scenarios",
+        "--package=collector",
+        "--test=system",
         "--",
         "--ignored",
         "--test-threads=1",
         "windows::",
     ]);
+    // Cargo would count a test that skips itself as passed.
+    test.env("CI", "true");
     run::succeed(wine.configure(&mut test).env("COLLECTOR_TEST_WINDOWS_BINARY", binary))
 }
 
@@ -82,7 +89,11 @@ fn check_tools() -> Result<()> {
     Ok(())
 }
 
-fn build() -> Result<PathBuf> {
+/// Builds the Windows executable, and returns its path.
+///
+/// # Errors
+/// Fails if a compiler is missing, or the build fails.
+pub fn build() -> Result<PathBuf> {
     run::succeed(&mut crate::cross::cargo("build", TARGET)?)?;
     Ok(run::target_dir().join(TARGET).join("debug/collector.exe"))
 }

@@ -17,8 +17,12 @@ pub struct Package {
     pub dependencies: Vec<String>,
     /// The members that only its tests and benchmarks use.
     pub dev_dependencies: Vec<String>,
-    /// Whether Cargo runs the unit tests of its library or of a binary.
-    pub runs_unit_tests: bool,
+    /// Whether Cargo runs the unit tests of its library.
+    pub tests_library: bool,
+    /// The names of the binaries whose unit tests Cargo runs.
+    pub tested_binaries: Vec<String>,
+    /// The names of its test binaries.
+    pub integration_tests: Vec<String>,
     /// The files and directories of the binaries whose unit tests are disabled.
     pub untested_binaries: Vec<PathBuf>,
     /// Whether Cargo runs its doctests.
@@ -62,7 +66,12 @@ impl Package {
         }
 
         for target in items(&package["targets"]) {
-            parsed.runs_unit_tests |= target["test"] == true && target["kind"][0] != "test";
+            match target["kind"][0].as_str().filter(|_| target["test"] == true) {
+                Some("lib" | "proc-macro") => parsed.tests_library = true,
+                Some("bin") => parsed.tested_binaries.push(name(target)),
+                Some("test") => parsed.integration_tests.push(name(target)),
+                _ => {}
+            }
             parsed.runs_doctests |= target["doctest"] == true;
 
             if target["kind"][0] == "bin" && target["test"] == false {

@@ -1,5 +1,5 @@
-//! Rolling upgrades from a released version to this one. `cargo xtask upgrade` builds the release and runs
-//! these tests with its path in `RELEASED`.
+//! Rolling upgrades from a released version to this one. `cargo xtask test --full upgrade` builds the release
+//! and runs these tests with its path in `RELEASED`.
 
 mod backlogs;
 mod traffic;

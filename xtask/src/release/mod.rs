@@ -18,7 +18,7 @@ use std::process::Command;
 use anyhow::{Context as _, Result};
 
 use crate::tools::Prerequisites;
-use crate::{cross, run};
+use crate::{cross, run, test_suite};
 pub use options::Arch;
 use options::Options;
 
@@ -51,7 +51,10 @@ pub fn run(arguments: &[String]) -> Result<()> {
         return Ok(());
     }
     let options = Options::parse(arguments)?;
+    let record = test_suite::describe_record()?;
+    println!("{record}");
     check_prerequisites(&options)?;
+
     let target_dir = std::path::absolute(run::target_dir())?;
     let work = target_dir.join("release-staging");
     let release = Release {
@@ -96,7 +99,7 @@ pub fn run(arguments: &[String]) -> Result<()> {
     remove_dir(&destination)?;
     fs::rename(&release.output, &destination)?;
     remove_dir(&work)?;
-    println!("{checksums}\nwrote the artifacts to {}", destination.display());
+    println!("{checksums}\nwrote the artifacts to {}\n{record}", destination.display());
     Ok(())
 }
 

@@ -10,6 +10,7 @@ pub const HELP: &str = "\
 cargo xtask release [OPTIONS]
 
 Builds and verifies static Linux binaries, and writes the release artifacts to target/release-artifacts.
+It names the suites of `cargo xtask test --full` that have not passed on this commit.
 
   --arch ARCH          amd64 or arm64; repeatable or comma-separated [default: both]
   --profile NAME       the Cargo profile [default: dist]

@@ -1,4 +1,4 @@
-//! Reads results from the output of Rust's test harness, for doctests and for the reasons of ignored tests.
+//! Reads the results of doctests from the output of Rust's test harness.
 
 use crate::summary::{Outcome, TestResult};
 

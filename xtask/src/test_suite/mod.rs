@@ -1,5 +1,6 @@
 //! `cargo xtask test`: installs what the selected tests need, runs them and prints the summary.
 
+mod full;
 mod junit;
 mod libtest;
 mod needs;
@@ -12,17 +13,22 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
 
-pub use self::selection::{Selection, Tier};
+pub use self::full::describe_record;
+use self::selection::Request;
+pub use self::selection::{Selection, TIER_DIRECTORIES, Tier, first_tier_targets};
 use crate::summary::{Outcome, Summary, TestResult};
-use crate::{cross, e2e, fuzz, hosts, run, tools, windows, workspace};
+use crate::{run, tools, workspace};
 
 const HELP: &str = "\
-cargo xtask test [ARGS]                  the first tier: no root, no servers and no real-time deadlines
-cargo xtask test --gate [ARGS]           the tests with real processes that .ci/run adds
-cargo xtask test --full [AREA]… [ARGS]   all tests, or those of some areas
+cargo xtask test [ARGS]            the first tier: no root, no servers and no real-time deadlines
+cargo xtask test --gate [ARGS]     the tests in directories named `scenarios`, which .ci/run adds
+cargo xtask test --full [NAME]…    the suites that have not passed on this commit
+    --list                         print these suites, and which of them have passed
+    --again                        also run those that have passed
+cargo xtask test --full -- ARGS    tests of any tier, without a record
 
-ARGS narrow the tier as in `cargo nextest list`, for example `-p delivery` or a part of a test's name.
-";
+NAME is a suite such as `system/delivery`, or a part of one between slashes, such as `system` or `delivery`.
+ARGS select tests as in `cargo nextest list`, for example `-p delivery` or a part of a test's name.";
 
 /// The file under the target directory that `.ci/run` includes in its summary.
 const RESULTS_FILE: &str = "test-results.tsv";
@@ -32,34 +38,22 @@ const RESULTS_FILE: &str = "test-results.tsv";
 /// # Errors
 /// Fails if a prerequisite is missing, a download or the build fails, or a test fails.
 pub fn run(arguments: &[String]) -> Result<()> {
-    let help = format!("{HELP}Areas: {}", selection::area_names());
     if arguments.iter().any(|argument| argument == "--help" || argument == "-h") {
-        println!("{help}");
+        println!("{HELP}");
         return Ok(());
     }
 
-    let selection = Selection::parse(arguments)?;
+    let selection = match Request::parse(arguments)? {
+        Request::Suites(options) => return full::run(&options),
+        Request::Tests(selection) => selection,
+    };
+
     let mut summary = run_selected(&selection)?;
-    ensure!(!summary.results.is_empty(), "no test of this tier matches the arguments\n\n{help}");
+    ensure!(!summary.results.is_empty(), "no test of this tier matches the arguments\n\n{HELP}");
 
     // nextest does not run doctests, and Cargo does not understand nextest's filters.
-    if selection.is_whole_tier() && selection.tier != Tier::Gate {
-        // `--doc` overrides `doctest = false`, and rustdoc takes seconds to find that a crate has no test.
-        let undocumented = workspace::packages()?.into_iter().filter(|package| !package.runs_doctests);
-        let mut arguments = selection.cargo_arguments();
-        arguments.extend(undocumented.map(|package| format!("--exclude={}", package.name)));
-
-        summary.results.extend(run_doctests(&arguments)?);
-    }
-
-    if selection.is_everything() {
-        let benchmarks = run::succeed(run::cargo().args(["build", "--workspace", "--benches"]));
-        summary.results.push(step_result("build of the benchmarks", benchmarks));
-        summary.results.push(step_result("build of the fuzz targets", fuzz::build().map(drop)));
-        summary.results.push(run_kubernetes());
-        summary.results.push(step_result("cargo xtask cross-check", cross::check(&[])));
-        summary.results.push(step_result("cargo xtask windows", windows::run(&[])));
-        summary.results.push(step_result("cargo xtask hosts", hosts::run(&[])));
+    if selection.tier == Tier::First && selection.is_whole_tier() {
+        summary.results.extend(run_all_doctests()?);
     }
 
     summary.write(&run::target_dir().join(RESULTS_FILE))?;
@@ -71,39 +65,30 @@ pub fn run(arguments: &[String]) -> Result<()> {
 /// # Errors
 /// Fails if a prerequisite is missing, or a download or the build fails. A failed test is part of the summary.
 pub fn run_selected(selection: &Selection) -> Result<Summary> {
-    preflight::check(selection)?;
-
-    tools::install_test_runner()?;
-    let listing = nextest::Listing::build(selection)?;
-
-    let tests = listing.selected_tests();
+    let tests = list(selection)?;
     if tests.is_empty() {
         return Ok(Summary::default());
     }
 
-    let mut needs = needs::of_tests(selection.tier, &tests);
-    if selection.is_everything() {
-        needs.extend(needs::of_other_platforms());
-    }
-    let environment = needs::provide(&needs)?;
-
-    Ok(Summary { results: nextest::run(selection, &listing, environment)? })
+    let installed = needs::provide(&needs::of_tests(&tests))?;
+    Ok(Summary { results: nextest::run(selection, &tests, &installed)? })
 }
 
-fn run_kubernetes() -> TestResult {
-    const NAME: &str = "cargo xtask e2e";
+/// Builds the selected tests, and returns their names.
+fn list(selection: &Selection) -> Result<Vec<String>> {
+    preflight::check(selection)?;
+    tools::install_test_runner()?;
 
-    match e2e::run(&["--check".to_owned()]) {
-        Ok(()) => step_result(NAME, e2e::run(&[])),
-        Err(_) => TestResult::new(Outcome::Skipped, NAME, "`cargo xtask e2e --check` names what is missing"),
-    }
+    nextest::list(selection)
 }
 
-fn step_result(name: &str, result: Result<()>) -> TestResult {
-    match result {
-        Ok(()) => TestResult::new(Outcome::Passed, name, ""),
-        Err(error) => TestResult::new(Outcome::Failed, name, &format!("{error:#}")),
-    }
+fn run_all_doctests() -> Result<Vec<TestResult>> {
+    // `--doc` overrides `doctest = false`, and rustdoc takes seconds to find that a crate has no test.
+    let undocumented = workspace::packages()?.into_iter().filter(|package| !package.runs_doctests);
+    let mut arguments = vec!["--workspace".to_owned()];
+    arguments.extend(undocumented.map(|package| format!("--exclude={}", package.name)));
+
+    run_doctests(&arguments)
 }
 
 /// Runs the doctests of the packages that `selection` selects.

@@ -1,18 +1,14 @@
 //! What tests need beyond the build. All of it is checked and installed before the first test starts, so that
 //! no installation competes with a test for the CPU.
 
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
-use super::selection::Tier;
 use crate::tools::Prerequisites;
-use crate::{cross, debian, hosts, run, tools, upgrade, windows};
-
-/// Environment variables with the paths of installed programs.
-pub type Environment = Vec<(&'static str, PathBuf)>;
+use crate::{debian, e2e, run, tools, upgrade};
 
 /// Something that a test cannot run without.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,16 +20,24 @@ pub enum Need {
     Python,
     Go,
     Micromamba,
+    /// A machine that can run the cluster of `tests/e2e`.
+    Kubernetes,
+    /// A checkout of the manifests of kube-prometheus.
+    KubePrometheus,
+    /// The Prometheus Operator.
+    Operator,
+    /// Prometheus with Kubernetes discovery.
+    PrometheusForKubernetes,
     /// Packages that are unpacked under `target/debian`.
     Debian(&'static [&'static str]),
     Prometheus,
     /// The command line of a script that installs a program.
     Script(&'static str),
-    /// Programs that `tests/scenarios/real_servers/parts/install` installs.
+    /// Programs that `tests/parts/install` installs.
     Parts(&'static str),
     ReleasedCollector,
     OptimizedCollector,
-    /// The programs of `cargo xtask tools release`, which pip and micromamba install.
+    /// Zig and cargo-zigbuild, which pip installs.
     CrossCompilers,
 }
 
@@ -43,146 +47,188 @@ const JDK: Need = Program("javac", "default-jdk-headless");
 const MAVEN: Need = Program("mvn", "maven");
 const OPENSSL: Need = Program("openssl", "openssl");
 const IP: Need = Program("ip", "iproute2");
+const CURL: Need = Program("curl", "curl");
+const CHROMIUM: Need = Program("chromium", "chromium fonts-dejavu-core");
+const SERVERS: Need = Debian(debian::SERVER_PACKAGES);
+const BACKENDS: &[Need] = &[Debian(debian::SCENARIO_PACKAGES), Need::Prometheus];
 const KAFKA: &[Need] = &[JDK, MAVEN, OPENSSL, Script("tests/compat/servers/kafka")];
 const MYSQL: &[Need] = &[Script("tests/compat/servers/mysql")];
 const POSTGRES: &[Need] = &[Script("tests/compat/servers/postgres")];
 
-/// Parts of test names, which start with their binary, and the needs of those tests.
+/// The starts of test names, which begin with their binary, and the needs of those tests. The suite `needs`
+/// fails if a row matches no test.
 const NEEDS: &[(&str, &[Need])] = &[
-    ("scenarios ", &[Debian(debian::SCENARIO_PACKAGES), Need::Prometheus]),
-    ("scenarios browser", &[Program("chromium", "chromium fonts-dejavu-core")]),
-    ("scenarios certificate_parity::", &[OPENSSL]),
-    ("scenarios compose::", &[IP]),
-    ("scenarios examples::", &[IP]),
-    ("scenarios network_partition::", &[IP, Program("/usr/sbin/nft", "nftables")]),
-    ("scenarios opentelemetry::", &[Python, Parts("opentelemetry-sdk")]),
+    ("collector::scenarios ", BACKENDS),
+    ("collector::scenarios cluster::compose::", &[IP]),
+    ("collector::scenarios configuration::examples::", &[IP]),
+    ("collector::scenarios opentelemetry::python_sdk::", &[Python, Parts("opentelemetry-sdk")]),
+    ("collector::scenarios ui::browser", &[CHROMIUM]),
+    ("collector::system ", BACKENDS),
+    ("collector::system cluster::network_partition::", &[IP, CURL, Program("/usr/sbin/nft", "nftables")]),
+    ("collector::system configuration::certificate_parity::", &[OPENSSL]),
+    ("collector::system exporters::", &[SERVERS]),
+    ("collector::system exporters::containers::", &[Root, Go, Parts("cadvisor")]),
+    ("collector::system exporters::data_stores::elasticsearch", &[JDK, MAVEN, Parts("opensearch")]),
+    ("collector::system exporters::data_stores::kafka", &[JDK, MAVEN, Go, Parts("kafka kafka_exporter")]),
     (
-        "scenarios opentelemetry::container_stack",
-        &[Root, IP, Go, Debian(debian::SERVER_PACKAGES), Parts("victoria-logs")],
+        "collector::system exporters::data_stores::mongodb",
+        &[Micromamba, Python, Go, Parts("mongod mongodb_exporter")],
     ),
-    ("scenarios overload::", &[Need::OptimizedCollector]),
-    ("scenarios sdks::go_", &[Go, Parts("opentelemetry-go")]),
-    ("scenarios sdks::node_", &[Program("npm", "npm"), Parts("opentelemetry-node")]),
-    ("scenarios sdks::python_", &[Python, Parts("opentelemetry-sdk")]),
-    ("scenarios upgrade::", &[Need::ReleasedCollector]),
-    ("real_servers::containers::", &[Root, Go, Debian(debian::SERVER_PACKAGES), Parts("cadvisor")]),
+    ("collector::system exporters::host::", &[Root, IP, CURL]),
+    ("collector::system exporters::services::cloudwatch", &[Python, Go, Parts("moto yace")]),
+    ("collector::system exporters::services::consul", &[Micromamba, Go, Parts("consul consul_exporter")]),
+    ("collector::system exporters::services::github", &[Go, Parts("github_exporter")]),
+    ("collector::system exporters::services::statsd", &[Go, Parts("statsd_exporter")]),
+    ("collector::system kafka::", KAFKA),
     (
-        "real_servers::data_stores::elasticsearch",
-        &[JDK, MAVEN, Debian(debian::SERVER_PACKAGES), Parts("opensearch")],
+        "collector::system opentelemetry::container_stack::",
+        &[Root, IP, Go, Python, SERVERS, Parts("opentelemetry-sdk victoria-logs")],
     ),
-    ("real_servers::data_stores::kafka", &[JDK, MAVEN, Go, Parts("kafka kafka_exporter")]),
-    ("real_servers::data_stores::mongodb", &[Micromamba, Python, Go, Parts("mongod mongodb_exporter")]),
-    ("real_servers::databases::", &[Debian(debian::SERVER_PACKAGES)]),
-    ("real_servers::host::", &[Root, IP, Program("curl", "curl"), Debian(debian::SERVER_PACKAGES)]),
-    ("real_servers::kafka_delivery::", KAFKA),
-    ("real_servers::servers::", &[Debian(debian::SERVER_PACKAGES)]),
-    ("real_servers::services::cloudwatch", &[Python, Go, Parts("moto yace")]),
-    ("real_servers::services::consul", &[Micromamba, Go, Parts("consul consul_exporter")]),
-    ("real_servers::services::github", &[Go, Parts("github_exporter")]),
-    ("real_servers::services::statsd", &[Go, Parts("statsd_exporter")]),
-    ("differential compat/", &[Program("python3", "python3")]),
-    ("compat/databases/", &[Micromamba, OPENSSL]),
-    ("compat/databases/kafka/", KAFKA),
-    ("compat/databases/mongodb/", &[Script("tests/compat/servers/mongodb")]),
-    ("compat/databases/mysql/", MYSQL),
-    ("compat/databases/observability/", MYSQL),
-    ("compat/databases/observability/", POSTGRES),
-    ("compat/databases/postgres/", POSTGRES),
+    ("collector::system opentelemetry::sdks::go_", &[Go, Parts("opentelemetry-go")]),
+    ("collector::system opentelemetry::sdks::node_", &[Program("npm", "npm"), Parts("opentelemetry-node")]),
+    ("collector::system opentelemetry::sdks::python_", &[Python, Parts("opentelemetry-sdk")]),
+    ("collector::system overload::", &[Need::OptimizedCollector]),
+    ("collector::system ui::browser", &[CHROMIUM]),
+    ("collector::system upgrade::", &[Need::ReleasedCollector]),
+    ("collector::differential scenarios::", &[Program("python3", "python3")]),
+    ("collector::differential system::", &[Program("python3", "python3"), Micromamba, OPENSSL]),
+    ("collector::differential system::compat/databases/kafka/", KAFKA),
+    ("collector::differential system::compat/databases/mongodb/", &[Script("tests/compat/servers/mongodb")]),
+    ("collector::differential system::compat/databases/mysql/", MYSQL),
+    ("collector::differential system::compat/databases/observability/", MYSQL),
+    ("collector::differential system::compat/databases/observability/", POSTGRES),
+    ("collector::differential system::compat/databases/postgres/", POSTGRES),
     (
-        "compat/databases/redis/",
+        "collector::differential system::compat/databases/redis/",
         &[Script("tests/compat/servers/redis redis"), Script("tests/compat/servers/redis valkey")],
     ),
-    ("compat/log-sources/kafka/", KAFKA),
-    ("import-components git::ssh::", &[Debian(debian::SSH_PACKAGES)]),
-    ("kafka::it real_brokers::", KAFKA),
+    ("collector::differential system::compat/log-sources/kafka/", KAFKA),
+    ("import-components git::ssh::system::", &[Debian(debian::SSH_PACKAGES)]),
+    ("kafka::it system::", KAFKA),
     (
-        "language_server::it neovim::",
+        "language_server::it system::",
         &[Micromamba, Script("crates/tools/language_server/tests/neovim/install")],
     ),
-    ("pyroscope-components ebpf::tests::", &[Root, Go]),
+    ("pyroscope-components ebpf::system::", &[Root, Go]),
     (
-        "pyroscope-components java::tests::",
+        "pyroscope-components java::tests::system::",
         &[JDK, MAVEN, Script("crates/components/pyroscope/testdata/install-async-profiler")],
     ),
 ];
 
-/// Returns the needs of some tests of a tier.
-pub fn of_tests(tier: Tier, tests: &[String]) -> BTreeSet<Need> {
-    let rows = NEEDS.iter().filter(|(part, _)| tests.iter().any(|test| test.contains(part)));
-    let needs = rows.flat_map(|(_, needs)| needs.iter().copied());
+/// Returns the needs of some tests.
+pub fn of_tests(tests: &[String]) -> BTreeSet<Need> {
+    let rows = NEEDS.iter().filter(|(start, _)| matches_any(start, tests));
+    rows.flat_map(|(_, needs)| needs.iter().copied()).collect()
+}
 
-    match tier {
-        Tier::First => BTreeSet::new(),
-        // The overload tests of the gate are small enough for an unoptimized build.
-        Tier::Gate => needs.filter(|need| *need != Need::OptimizedCollector).collect(),
-        Tier::Full => needs.collect(),
+/// Returns the needs of all tests, without listing them.
+pub fn of_all_tests() -> impl Iterator<Item = Need> {
+    NEEDS.iter().flat_map(|(_, needs)| needs.iter().copied())
+}
+
+/// Checks the table against the names of all tests.
+///
+/// # Errors
+/// Lists the rows that match no test.
+pub fn check_rows(tests: &[String]) -> Result<()> {
+    let unused: Vec<&str> =
+        NEEDS.iter().map(|(start, _)| *start).filter(|start| !matches_any(start, tests)).collect();
+
+    ensure!(unused.is_empty(), "these rows of {} match no test; update or remove them: {unused:?}", file!());
+    Ok(())
+}
+
+fn matches_any(start: &str, tests: &[String]) -> bool {
+    tests.iter().any(|test| test.starts_with(start))
+}
+
+/// Checks what the machine must provide.
+///
+/// # Errors
+/// Lists every missing prerequisite with its command.
+pub fn check(needs: &BTreeSet<Need>) -> Result<()> {
+    let mut prerequisites = Prerequisites::default();
+    for need in needs.iter().filter(|need| need.existing_path().is_none()) {
+        need.check(&mut prerequisites);
     }
-}
-
-/// Returns the needs of `cargo xtask cross-check`, `windows` and `hosts`, which end the full tier.
-pub fn of_other_platforms() -> impl Iterator<Item = Need> {
-    let programs = [&windows::TOOLS[..], &hosts::TOOLS, &cross::MINGW, &cross::BUILD_TOOLS].concat();
-    let programs = programs.into_iter().map(|(program, package)| Program(program, package));
-
-    programs.chain([Micromamba, Need::CrossCompilers])
-}
-
-/// Returns the needs of the whole full tier.
-pub fn of_everything() -> BTreeSet<Need> {
-    let of_all_tests = NEEDS.iter().flat_map(|(_, needs)| needs.iter().copied());
-    of_all_tests.chain(of_other_platforms()).collect()
-}
-
-/// Records the needs that the machine must provide and lacks.
-pub fn require(needs: &BTreeSet<Need>, prerequisites: &mut Prerequisites) {
-    for need in needs.iter().filter(|need| !need.is_overridden()) {
-        need.check(prerequisites);
-    }
+    prerequisites.check()
 }
 
 /// Checks what the machine must provide, and then installs the rest under the target directory.
 ///
 /// # Errors
 /// Lists every missing prerequisite with its command, or fails if an installation fails.
-pub fn provide(needs: &BTreeSet<Need>) -> Result<Environment> {
-    let mut prerequisites = Prerequisites::default();
-    require(needs, &mut prerequisites);
-    prerequisites.check()?;
+pub fn provide(needs: &BTreeSet<Need>) -> Result<Installed> {
+    check(needs)?;
 
-    let mut environment = Environment::new();
-    for need in needs.iter().filter(|need| !need.is_overridden()) {
-        let path = need.install()?;
-        environment.extend(need.variable().zip(path));
+    let mut paths = BTreeMap::new();
+    for &need in needs {
+        let path = match need.existing_path() {
+            None => need.install()?,
+            existing => existing,
+        };
+        paths.extend(path.map(|path| (need, path)));
     }
-    Ok(environment)
+    Ok(Installed { paths })
+}
+
+/// The locations of the needs that were provided.
+#[derive(Debug)]
+pub struct Installed {
+    paths: BTreeMap<Need, PathBuf>,
+}
+
+impl Installed {
+    /// Returns the location of a need.
+    ///
+    /// # Errors
+    /// Fails if the need was not provided, or has no location.
+    pub fn path(&self, need: Need) -> Result<&Path> {
+        self.paths.get(&need).map(PathBuf::as_path).with_context(|| format!("{need:?} was not installed"))
+    }
+
+    /// Returns the environment variables through which the tests find the programs.
+    pub fn variables(&self) -> impl Iterator<Item = (&'static str, &PathBuf)> {
+        self.paths.iter().filter_map(|(need, path)| Some((need.variable()?, path)))
+    }
 }
 
 impl Need {
-    /// Returns the variable through which the tests find the program.
+    /// Returns the variable that names an existing installation, and through which the tests find one.
     fn variable(self) -> Option<&'static str> {
         match self {
             Debian(_) => Some("COLLECTOR_TEST_DEBIAN_ROOT"),
             Self::Prometheus => Some("PROMETHEUS"),
+            Self::PrometheusForKubernetes => Some("PROMETHEUS_FOR_KUBERNETES"),
+            Self::Operator => Some("PROMETHEUS_OPERATOR"),
+            Self::KubePrometheus => Some("KUBE_PROMETHEUS"),
             Self::ReleasedCollector => Some("RELEASED"),
             Self::OptimizedCollector => Some("COLLECTOR_TEST_OVERLOADED"),
             _ => None,
         }
     }
 
-    fn is_overridden(self) -> bool {
-        self.variable().and_then(std::env::var_os).is_some()
+    fn existing_path(self) -> Option<PathBuf> {
+        self.variable().and_then(std::env::var_os).map(PathBuf::from)
     }
 
     fn check(self, prerequisites: &mut Prerequisites) {
         let problem = match self {
             Program(name, package) => return prerequisites.system(name, package),
+            Self::Kubernetes => match e2e::unsupported_reason() {
+                Some(reason) => return prerequisites.add(reason),
+                None => return,
+            },
             Root if !rustix::process::geteuid().is_root() => {
                 "some of these tests need root; run them with `sudo --preserve-env`, or select others"
             }
             Python if run::output(Command::new("python3").args(["-c", "import ensurepip"])).is_err() => {
                 "Python with venv is not installed; run `apt-get install python3-venv`"
             }
-            Go | Self::Prometheus if tools::find_in_path("go").is_none() => {
+            Go | Self::Prometheus | Self::PrometheusForKubernetes | Self::Operator
+                if tools::find_in_path("go").is_none() =>
+            {
                 "Go 1.27 is not installed; run `micromamba install --channel conda-forge go`"
             }
             Micromamba if tools::find_in_path("micromamba").is_none() => {
@@ -204,20 +250,26 @@ impl Need {
     /// Returns the value of the need's variable, if it has one.
     fn install(self) -> Result<Option<PathBuf>> {
         match self {
-            Root | Program(..) | Python | Go | Micromamba => Ok(None),
+            Root | Program(..) | Python | Go | Micromamba | Self::Kubernetes => Ok(None),
             Debian(packages) => debian::fetch(packages).map(Some),
-            Self::Prometheus => tools::install_prometheus().map(Some),
+            Self::Prometheus => tools::PROMETHEUS.provide().map(Some),
+            Self::PrometheusForKubernetes => tools::PROMETHEUS_FOR_KUBERNETES.provide().map(Some),
+            Self::Operator => tools::PROMETHEUS_OPERATOR.provide().map(Some),
+            Self::KubePrometheus => tools::KUBE_PROMETHEUS
+                .provide()
+                .map(Some)
+                .context("kube-prometheus is missing; to use an existing checkout, set KUBE_PROMETHEUS"),
             Script(line) => run_installer(Command::new("bash").args(line.split(' ')), line).map(|()| None),
             Parts(names) => names.split(' ').try_for_each(install_part).map(|()| None),
             Self::ReleasedCollector => upgrade::build().map(Some),
             Self::OptimizedCollector => build_optimized().map(Some),
-            Self::CrossCompilers => tools::install(&["release".to_owned()]).map(|()| None),
+            Self::CrossCompilers => tools::install_zig().map(|()| None),
         }
     }
 }
 
 fn install_part(name: &str) -> Result<()> {
-    let mut installer = Command::new(run::root().join("tests/scenarios/real_servers/parts/install"));
+    let mut installer = Command::new(run::root().join("tests/parts/install"));
     run_installer(installer.arg(run::target_dir().join("tmp/parts")).arg(name), name)
 }
 
@@ -239,41 +291,31 @@ fn build_optimized() -> Result<PathBuf> {
 mod tests {
     use super::*;
 
-    fn needs(tier: Tier, test: &str) -> BTreeSet<Need> {
-        of_tests(tier, &[test.to_owned()])
+    fn needs(test: &str) -> BTreeSet<Need> {
+        of_tests(&[test.to_owned()])
     }
 
     #[test]
     fn only_the_selected_tests_cause_installations() {
-        assert_eq!(needs(Tier::Full, "delivery spool::tests::crash"), BTreeSet::new());
-        assert_eq!(needs(Tier::Full, "kafka::it real_brokers::idle"), KAFKA.iter().copied().collect());
-        assert_eq!(needs(Tier::First, "collector::scenarios released::names"), BTreeSet::new());
+        assert_eq!(needs("delivery spool::tests::crash"), BTreeSet::new());
+        assert_eq!(needs("collector::it released::names"), BTreeSet::new());
+        assert_eq!(needs("kafka::it system::real_brokers::idle"), KAFKA.iter().copied().collect());
     }
 
     #[test]
-    fn only_the_full_tier_builds_an_optimized_collector() {
-        let test = "collector::scenarios overload::mixed";
-
-        assert!(needs(Tier::Full, test).contains(&Need::OptimizedCollector));
-        assert!(!needs(Tier::Gate, test).contains(&Need::OptimizedCollector));
+    fn only_system_tests_build_an_optimized_collector() {
+        assert!(needs("collector::system overload::files").contains(&Need::OptimizedCollector));
+        assert!(!needs("collector::scenarios overload::mixed").contains(&Need::OptimizedCollector));
     }
 
     #[test]
-    fn weekly_workflow_installs_the_programs_of_the_full_tier() {
-        const IN_IMAGE: [&str; 2] = ["openssl", "python3"];
+    fn row_without_a_test_is_reported() {
+        let mut tests: Vec<String> = NEEDS.iter().map(|(start, _)| format!("{start}test")).collect();
+        check_rows(&tests).unwrap();
 
-        let read = |path| std::fs::read_to_string(run::root().join(path)).unwrap();
-        let scripts = read(".github/workflows/ci.yml") + &read(".ci/run");
-        let words: BTreeSet<&str> = scripts.split([' ', '\n', ':', ',']).chain(IN_IMAGE).collect();
-
-        let mut missing = BTreeSet::new();
-        for need in of_everything() {
-            if let Program(_, packages) = need {
-                missing.extend(packages.split(' ').filter(|package| !words.contains(package)));
-            }
-        }
-
-        assert_eq!(missing, BTreeSet::new());
+        tests.retain(|test| !test.starts_with("kafka::it"));
+        let error = check_rows(&tests).unwrap_err().to_string();
+        assert!(error.ends_with(r#": ["kafka::it system::"]"#), "{error}");
     }
 
     #[test]

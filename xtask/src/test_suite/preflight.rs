@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 
-use super::needs;
 use super::selection::{Selection, Tier};
 use crate::tools::Prerequisites;
 
@@ -23,9 +22,6 @@ pub fn check(selection: &Selection) -> Result<()> {
         for (program, package) in WORKSPACE_PROGRAMS {
             prerequisites.system(program, package);
         }
-    }
-    if selection.is_everything() {
-        needs::require(&needs::of_everything(), &mut prerequisites);
     }
     prerequisites.check()
 }
@@ -51,12 +47,12 @@ mod tests {
 
     #[test]
     fn whole_tiers_with_real_processes_need_linux() {
-        for tier in [Tier::Gate, Tier::Full] {
+        for tier in [Tier::Scenarios, Tier::System] {
             assert!(is_supported(tier, &[], "linux"));
             assert!(!is_supported(tier, &[], "macos"));
         }
 
         assert!(is_supported(Tier::First, &[], "macos"));
-        assert!(is_supported(Tier::Full, &["-p", "syntax"], "macos"));
+        assert!(is_supported(Tier::Any, &["-p", "syntax"], "macos"));
     }
 }

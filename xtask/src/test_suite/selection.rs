@@ -1,16 +1,28 @@
-//! The tiers and areas of the tests, and the arguments that select them.
+//! The tiers of the tests, and the arguments that select them.
 
-use anyhow::{Result, ensure};
+use std::collections::BTreeSet;
+
+use anyhow::{Result, bail, ensure};
+
+use crate::workspace::Package;
+
+/// The names of the directories whose tests are not in the first tier.
+pub const TIER_DIRECTORIES: [&str; 2] = ["scenarios", "system"];
+
+/// The flags with which Cargo selects targets, and the prefixes of their plurals.
+const TARGET_FLAGS: [&str; 6] = ["--lib", "--bin", "--test", "--bench", "--example", "--all-targets"];
 
 /// A set of tests, which a profile in `.config/nextest.toml` defines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tier {
     /// Tests that need no root, no servers and no real-time deadlines.
     First,
-    /// The tests with real processes that `.ci/run` adds.
-    Gate,
-    /// All tests.
-    Full,
+    /// The tests in directories named `scenarios`.
+    Scenarios,
+    /// The tests in directories named `system`.
+    System,
+    /// The tests of all three.
+    Any,
 }
 
 impl Tier {
@@ -18,127 +30,73 @@ impl Tier {
     pub fn profile(self) -> &'static str {
         match self {
             Self::First => "default",
-            Self::Gate => "gate",
-            Self::Full => "full",
+            Self::Scenarios => "scenarios",
+            Self::System => "system",
+            Self::Any => "any",
         }
     }
 }
 
-/// The tests of one part of the product. Areas overlap.
-struct Area {
-    name: &'static str,
-    packages: &'static str,
-    /// Modules of `tests/scenarios`.
-    scenarios: &'static str,
-    /// Prefixes of the names of other tests in the root package.
-    root_tests: &'static str,
+/// The command line of `cargo xtask test`.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Request {
+    Tests(Selection),
+    Suites(SuiteOptions),
 }
 
-const AREAS: &[Area] = &[
-    Area { name: "backends", packages: "", scenarios: "backends sdks::vendors", root_tests: "" },
-    Area {
-        name: "cardinality",
-        packages: "aggregate aggregate_verifier prometheus-components simulation usage",
-        scenarios: "aggregate_restart aggregation cardinality promql",
-        root_tests: "",
-    },
-    Area {
-        name: "cluster",
-        packages: "cluster prometheus-components scrape sharding simulation",
-        scenarios: "admission chaos clock_skew cluster_tls clustering comparison compose defaults equal_labels \
-                    explain guarantees network_partition peer_discovery real_prometheus rollouts \
-                    target_moves untrusted_peers zones",
-        root_tests: "",
-    },
-    Area {
-        name: "configuration",
-        packages: "compare config_lint convert import-components language_server runtime syntax",
-        scenarios: "access_control authoring callers certificate_parity cli compare examples modules plan \
-                    reload remote_content secrets stderr",
-        root_tests: "compat/configuration/ compat/prometheus/ registry::tests::every_component",
-    },
-    Area {
-        name: "delivery",
-        packages: "delivery prometheus-components remote_write simulation sink transfer",
-        scenarios: "acknowledgments chain delivery_reports durability impaired_node late_return \
-                    log_durability misbehaving_endpoints out_of_order pushed_metrics queue relay released \
-                    rollouts rollouts_of_signals target_moves tenant_routing",
-        root_tests: "registry::tests::receiver_matrix",
-    },
-    Area {
-        name: "discovery",
-        packages: "discovery-components kubernetes kubernetes_sync target_groups",
-        scenarios: "admission diagnosis kubernetes kubernetes_examples",
-        root_tests: "compat/discovery/",
-    },
-    Area {
-        name: "exporters",
-        packages: "database-components exporter-components host-exporters",
-        scenarios: "real_servers",
-        root_tests: "compat/databases/ compat/exporters/ compat/probes/",
-    },
-    Area {
-        name: "kafka",
-        packages: "kafka",
-        scenarios: "real_servers::kafka_delivery",
-        root_tests: "compat/databases/kafka/ compat/log-sources/kafka/ registry::tests::receiver_matrix_kafka",
-    },
-    Area {
-        name: "loadtest",
-        packages: "loadtest process_kit rig sandbox",
-        scenarios: "chaos loadtest loadtest_config retry_policy",
-        root_tests: "",
-    },
-    Area {
-        name: "logs",
-        packages: "alloy_positions local-components loki-components stages tail",
-        scenarios: "ignored_files log_durability logs migration pod_logs",
-        root_tests: "compat/log- registry::tests::source_matrix",
-    },
-    Area {
-        name: "opentelemetry",
-        packages: "operators otelcol-components otlp ottl",
-        scenarios: "opentelemetry sdks shared_receivers traces",
-        root_tests: "compat/otel- compat/ottl/ registry::tests::source_matrix",
-    },
-    Area { name: "overload", packages: "memory", scenarios: "overload", root_tests: "" },
-    Area {
-        name: "profiles",
-        packages: "profiler pyroscope-components",
-        scenarios: "profiling real_servers::profiles",
-        root_tests: "",
-    },
-    Area { name: "reference", packages: "", scenarios: "reference", root_tests: "" },
-    Area {
-        name: "ui",
-        packages: "admin",
-        scenarios: "advice browser browser_cluster browser_playground browser_updates dead_ends \
-                    loss_alerts mixin support_bundle terminal",
-        root_tests: "",
-    },
-    Area { name: "upgrade", packages: "", scenarios: "released upgrade", root_tests: "" },
-];
+/// The options of `--full`.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct SuiteOptions {
+    /// Names of suites, or parts of them. Without any, all suites are selected.
+    pub names: Vec<String>,
+    /// Whether to print the suites instead of running them.
+    pub list: bool,
+    /// Whether to run the suites that have passed.
+    pub again: bool,
+}
 
-impl Area {
-    fn filterset(&self) -> String {
-        let packages = self.packages.split_whitespace().map(|name| format!("package({name})"));
-        let scenarios = self
-            .scenarios
-            .split_whitespace()
-            .map(|module| format!("binary_id(collector::scenarios) & test(#{module}::*)"));
-        let root_tests =
-            self.root_tests.split_whitespace().map(|prefix| format!("package(collector) & test(#{prefix}*)"));
+impl Request {
+    /// Parses the arguments of `cargo xtask test`.
+    ///
+    /// # Errors
+    /// Fails if they select two tiers, or mix suites with the arguments of nextest.
+    pub fn parse(arguments: &[String]) -> Result<Self> {
+        let (tiers, rest): (Vec<_>, Vec<_>) =
+            arguments.iter().cloned().partition(|argument| argument == "--full" || argument == "--gate");
+        ensure!(tiers.len() <= 1, "pass only one of --gate and --full; --full includes the gate's tests");
 
-        packages.chain(scenarios).chain(root_tests).collect::<Vec<_>>().join(" | ")
+        let (tier, arguments) = match (tiers.first().map(String::as_str), rest.split_first()) {
+            (None, _) => (Tier::First, rest),
+            (Some("--gate"), _) => (Tier::Scenarios, rest),
+            (_, Some((separator, arguments))) if separator == "--" => {
+                ensure!(!arguments.is_empty(), "no test follows `--`; omit it to run all suites");
+                (Tier::Any, arguments.to_vec())
+            }
+            _ => return SuiteOptions::parse(rest).map(Self::Suites),
+        };
+        Ok(Self::Tests(Selection { tier, arguments }))
     }
 }
 
-/// Returns the names of the areas, separated by commas.
-pub fn area_names() -> String {
-    AREAS.iter().map(|area| area.name).collect::<Vec<_>>().join(", ")
+impl SuiteOptions {
+    fn parse(arguments: Vec<String>) -> Result<Self> {
+        let mut options = Self::default();
+        for argument in arguments {
+            match argument.as_str() {
+                "--list" => options.list = true,
+                "--again" => options.again = true,
+                flag if flag.starts_with('-') => bail!(
+                    "unexpected `{flag}`: --full takes names of suites, --list and --again; \
+                     to pass arguments to nextest instead, write `--full -- ARGS`"
+                ),
+                _ => options.names.push(argument),
+            }
+        }
+        Ok(options)
+    }
 }
 
-/// The tests of one run.
+/// The tests of one run of nextest.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Selection {
     pub tier: Tier,
@@ -147,45 +105,14 @@ pub struct Selection {
 }
 
 impl Selection {
-    /// Parses the arguments of `cargo xtask test`.
-    ///
-    /// # Errors
-    /// Fails if they select two tiers.
-    pub fn parse(arguments: &[String]) -> Result<Self> {
-        let mut selection = Self { tier: Tier::First, arguments: Vec::new() };
-
-        // Elsewhere, the name of an area can be the value of a flag, as in `-p delivery`.
-        let mut expects_area = false;
-        for argument in arguments {
-            if let Some(area) = AREAS.iter().find(|area| expects_area && area.name == argument) {
-                selection.arguments.push(format!("--filterset={}", area.filterset()));
-                continue;
-            }
-
-            expects_area = argument == "--full";
-            match argument.as_str() {
-                "--full" => selection.set_tier(Tier::Full)?,
-                "--gate" => selection.set_tier(Tier::Gate)?,
-                _ => selection.arguments.push(argument.clone()),
-            }
-        }
-        Ok(selection)
-    }
-
-    fn set_tier(&mut self, tier: Tier) -> Result<()> {
-        ensure!(self.tier == Tier::First, "pass only one of --gate and --full; --full includes the gate");
-        self.tier = tier;
-        Ok(())
+    /// Selects a whole tier.
+    pub fn whole(tier: Tier) -> Self {
+        Self { tier, arguments: Vec::new() }
     }
 
     /// Returns whether nothing narrows the tier.
     pub fn is_whole_tier(&self) -> bool {
         self.arguments.iter().all(|argument| argument == "--locked")
-    }
-
-    /// Returns whether the run includes the steps that belong to no area.
-    pub fn is_everything(&self) -> bool {
-        self.tier == Tier::Full && self.is_whole_tier()
     }
 
     /// Returns whether the build is limited to some packages.
@@ -197,62 +124,104 @@ impl Selection {
         self.arguments.iter().any(|argument| argument.starts_with(flag))
     }
 
-    /// Returns the arguments, with the whole workspace unless they name a package.
-    pub fn cargo_arguments(&self) -> Vec<String> {
-        let mut arguments = self.arguments.clone();
+    /// Returns the arguments, with the packages and targets of the tier unless they name their own.
+    pub fn cargo_arguments(&self, packages: &[Package]) -> Vec<String> {
+        let mut arguments = Vec::new();
         if !self.names_packages() && !self.has_flag("--workspace") {
-            arguments.insert(0, "--workspace".to_owned());
+            arguments.push("--workspace".to_owned());
         }
+
+        let names_targets = TARGET_FLAGS.iter().any(|flag| self.has_flag(flag));
+        if !names_targets && self.tier == Tier::First && !self.names_packages() {
+            let untested = packages.iter().filter(|package| first_tier_targets([*package]).is_empty());
+            arguments.extend(untested.map(|package| format!("--exclude={}", package.name)));
+            arguments.extend(first_tier_targets(packages));
+        } else if !names_targets {
+            arguments.push("--tests".to_owned());
+        }
+
+        arguments.extend(self.arguments.iter().cloned());
         arguments
     }
 }
 
+/// Returns the flags that build the first tier of some packages. Cargo has no flag that excludes a target, so
+/// they name all the others.
+pub fn first_tier_targets<'a>(packages: impl IntoIterator<Item = &'a Package>) -> BTreeSet<String> {
+    let mut flags = BTreeSet::new();
+    for package in packages {
+        if package.tests_library {
+            flags.insert("--lib".to_owned());
+        }
+        flags.extend(package.tested_binaries.iter().map(|name| format!("--bin={name}")));
+
+        let tests =
+            package.integration_tests.iter().filter(|name| !TIER_DIRECTORIES.contains(&name.as_str()));
+        flags.extend(tests.map(|name| format!("--test={name}")));
+    }
+    flags
+}
+
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
-    fn parse(line: &str) -> Result<Selection> {
-        Selection::parse(&line.split_whitespace().map(str::to_owned).collect::<Vec<_>>())
+    fn words(line: &str) -> Vec<String> {
+        line.split_whitespace().map(str::to_owned).collect()
     }
 
-    #[test]
-    fn name_is_an_area_only_after_full() {
-        let area = "--filterset=package(memory) | binary_id(collector::scenarios) & test(#overload::*)";
-
-        for (line, tier, arguments) in [
-            ("", Tier::First, vec!["--workspace"]),
-            ("overload", Tier::First, vec!["--workspace", "overload"]),
-            ("--gate --locked", Tier::Gate, vec!["--workspace", "--locked"]),
-            ("--full overload churn", Tier::Full, vec!["--workspace", area, "churn"]),
-            ("--full -p delivery", Tier::Full, vec!["-p", "delivery"]),
-        ] {
-            let selection = parse(line).unwrap();
-            assert_eq!(selection.tier, tier, "{line}");
-            assert_eq!(selection.cargo_arguments(), arguments, "{line}");
+    fn package(name: &str, tests_library: bool, binaries: &str, tests: &str) -> Package {
+        Package {
+            name: name.to_owned(),
+            tests_library,
+            tested_binaries: words(binaries),
+            integration_tests: words(tests),
+            ..Package::default()
         }
     }
 
     #[test]
-    fn two_tiers_are_rejected() {
-        assert!(parse("--gate --full").is_err());
+    fn first_tier_builds_only_its_own_targets() {
+        let packages = [
+            package("collector", true, "", "it scenarios system"),
+            package("testkit", false, "", ""),
+            package("xtask", false, "xtask", "it"),
+        ];
+        let first = "--workspace --exclude=testkit --bin=xtask --lib --test=it";
+
+        for (line, tier, arguments) in [
+            ("", Tier::First, first),
+            ("overload", Tier::First, format!("{first} overload").as_str()),
+            ("-p xtask", Tier::First, "--tests -p xtask"),
+            ("--lib reload", Tier::First, "--workspace --lib reload"),
+            ("--gate --locked", Tier::Scenarios, "--workspace --tests --locked"),
+            ("--full -- durability::kill", Tier::Any, "--workspace --tests durability::kill"),
+        ] {
+            let Request::Tests(selection) = Request::parse(&words(line)).unwrap() else { panic!("{line}") };
+            assert_eq!(selection.tier, tier, "{line}");
+            assert_eq!(selection.cargo_arguments(&packages).join(" "), arguments, "{line}");
+        }
     }
 
     #[test]
-    fn areas_have_exactly_the_modules_of_the_scenarios() {
-        let entries = std::fs::read_dir(crate::run::root().join("tests/scenarios")).unwrap();
-        let modules: BTreeSet<String> = entries
-            .map(|entry| entry.unwrap().path())
-            .filter(|path| path.extension() == Some("rs".as_ref()) || path.join("mod.rs").exists())
-            .map(|path| path.file_stem().unwrap().display().to_string())
-            .filter(|name| !["main", "support", "windows"].contains(&name.as_str()))
-            .collect();
+    fn words_after_full_name_suites() {
+        let parse = |line| Request::parse(&words(line)).unwrap();
+        let options = SuiteOptions { names: words("delivery system/ui"), list: false, again: true };
 
-        let listed = AREAS.iter().flat_map(|area| area.scenarios.split_whitespace());
-        let listed = listed.filter(|name| !name.contains("::")).map(str::to_owned).collect();
+        assert_eq!(parse("--full"), Request::Suites(SuiteOptions::default()));
+        assert_eq!(parse("--full delivery --again system/ui"), Request::Suites(options));
+    }
 
-        let different = Vec::from_iter(modules.symmetric_difference(&listed));
-        assert!(different.is_empty(), "add these modules to AREAS, or remove them: {different:?}");
+    #[test]
+    fn contradictory_arguments_are_rejected() {
+        for (line, message) in [
+            ("--gate --full", "pass only one of"),
+            ("--full -p delivery", "unexpected `-p`"),
+            ("--full delivery -- kill", "unexpected `--`"),
+            ("--full --", "no test follows"),
+        ] {
+            let error = Request::parse(&words(line)).unwrap_err().to_string();
+            assert!(error.starts_with(message), "{line}: {error}");
+        }
     }
 }
