@@ -49,8 +49,7 @@ jobs:
           apt-get update -qq
           micromamba create --quiet --yes --channel conda-forge --prefix /opt/python "python=$(cat .python-version)" pip
           ln -s /opt/python/bin/python3 /usr/local/bin/python3
-      # The step `kubernetes` requires cgroups v1, which these runners lack.
-      - run: .ci/run checks documentation tests demo chart scenarios
+      - run: .ci/run
       - uses: actions/setup-java@v6
         if: github.event_name == 'schedule'
         with:
@@ -60,12 +59,13 @@ jobs:
         if: github.event_name == 'schedule'
         with:
           node-version: "26"
-      - name: Run the full tier
+      # The suites `e2e` and `acceptance` require cgroups v1, which these runners lack.
+      - name: Run the other suites of the full tier
         if: github.event_name == 'schedule'
         run: |
           apt-get install -y -qq --no-install-recommends default-jdk-headless maven wine wine64 gcc-mingw-w64-x86-64-win32 \
-            g++-mingw-w64-x86-64-win32 e2fsprogs mmdebstrap qemu-system-x86 qemu-user cmake npm python3-pip
-          cargo xtask test --full
+            g++-mingw-w64-x86-64-win32 e2fsprogs mmdebstrap qemu-system-x86 qemu-user cmake curl nftables npm python3-pip
+          cargo xtask test --full needs system seeds builds hosts windows cross-check
       - uses: actions/upload-artifact@v7
         with:
           name: documentation
