@@ -459,12 +459,6 @@ impl Cluster {
         self.authenticates_peers()
     }
 
-    /// Whether the traffic to `peer` is encrypted.
-    #[must_use]
-    pub fn is_encrypted_to(&self, _peer: &Peer) -> bool {
-        self.is_encrypted()
-    }
-
     /// The cluster's name; part of every key's phase.
     #[must_use]
     pub fn name(&self) -> &str {

@@ -26,7 +26,7 @@ const MIN_DISCOUNT: usize = 4;
 /// only, so these batches keep their order of arrival.
 pub const FIRST_PUSH_SOURCE: u64 = 0x7265_6365_6976_6500;
 /// The first of the 256 sources of pushed samples that the nodes of a cluster keep in order together. They
-/// are ordered by their arrival in a queue. Release 1.3.0 produces none of them.
+/// are ordered by their arrival in a queue.
 const FIRST_SHARED_SOURCE: u64 = 0x6f72_6465_7265_6400;
 /// How many sources from [`FIRST_PUSH_SOURCE`] are in use. As many shared sources continue them.
 pub const RECEIVED_SOURCES: u64 = 64;

@@ -259,7 +259,6 @@ fn rollout_of_a_drop_rule_scrapes_nothing_twice() {
     });
 }
 
-/// Release 1.3.0 treats a scrape without the block like one that disables it.
 #[test]
 fn backlog_stays_in_order_when_the_keys_change() {
     for (before, after) in

@@ -16,8 +16,7 @@
 //! batch  9   as 8, with labels that are sent unchanged
 //! ```
 //!
-//! A negative arrival time marks a protected batch. It is the negated time, or -1 without one. Release 1.3.0
-//! reads it as a time long ago, which changes nothing that it sends.
+//! A negative arrival time marks a protected batch. It is the negated time, or -1 without one.
 //!
 //! Numbers are little-endian. Data without families or details uses the original kinds 1 and 2, which remain
 //! readable. Columns are stored in byte planes (all first bytes, then all second bytes, and so on). Adjacent

@@ -91,7 +91,8 @@ impl Body for Reply {
 /// The endpoint that a request is about.
 #[derive(Debug, Deserialize, Serialize)]
 pub(super) struct Address {
-    /// Its name on the requesting node. The keys decide, but release 1.3.0 requires the field.
+    /// Its name on the requesting node. The keys decide, but release 2.0.0 requires the field.
+    #[serde(default)]
     pub endpoint: String,
     /// Its [`crate::EndpointKey`], and then those of all endpoints of the component on that node.
     pub keys: Vec<[u64; 3]>,

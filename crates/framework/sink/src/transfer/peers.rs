@@ -32,11 +32,13 @@ impl Peers for ClusterPeers {
     type Route = EndpointKey;
 
     fn nodes(&self) -> Vec<NodeName> {
+        if !self.backlog.allows_all(&self.cluster) {
+            return Vec::new();
+        }
+
         let peers = self.cluster.peers();
         let is_allowed = |name: &str| self.allowed.as_ref().is_none_or(|nodes| nodes.contains(&name.into()));
         let others = peers.iter().filter(|peer| !peer.is_self && is_allowed(&peer.name));
-        let others =
-            others.filter(|peer| self.backlog == Backlog::Transferable || self.cluster.is_encrypted_to(peer));
 
         // A viewer may be unable to deliver for now, but the alternative is to lose the data.
         let has_participant = others.clone().any(|peer| peer.state == State::Participant);
