@@ -22,8 +22,7 @@ pub async fn extract(name: &str) -> TempDir {
 /// This deliberately does not use the collector's code, which may write a newer format.
 fn renew(file: &Path) {
     const NOTE_KIND: u8 = 10;
-    /// A note has its kind and a length before its JSON, which starts with the time.
-    const TIME_OFFSET: usize = 1 + 4 + r#"{"time":"#.len();
+    const TIME_KEY: &[u8] = br#""time":"#;
 
     let now = (otlp::now() / 1_000_000).to_string();
     let mut bytes = std::fs::read(file).unwrap();
@@ -37,7 +36,8 @@ fn renew(file: &Path) {
             continue;
         }
 
-        content[TIME_OFFSET..][..now.len()].copy_from_slice(now.as_bytes());
+        let key = content.windows(TIME_KEY.len()).position(|window| window == TIME_KEY).unwrap();
+        content[key + TIME_KEY.len()..][..now.len()].copy_from_slice(now.as_bytes());
         let mut checksum = flate2::Crc::new();
         checksum.update(&header[4..8]);
         checksum.update(content);
