@@ -52,8 +52,8 @@ impl Tenant {
         Part { bytes: request.into(), items, origin: self.0.clone(), ..Part::default() }
     }
 
-    /// Forwards an export request that is derived from the input of `receipt`. If it has no items, the input is
-    /// acknowledged.
+    /// Forwards an export request that is derived from the input of `receipt`. If it has no items, the input
+    /// is acknowledged.
     pub fn forward_derived(
         &self,
         kind: Kind,

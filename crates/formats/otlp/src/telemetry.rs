@@ -154,7 +154,7 @@ impl Telemetry {
         self.parts
     }
 
-    /// Returns a receipt that covers all parts. They keep their own, through which each can still be rejected.
+    /// Returns a receipt that covers all parts. They keep their own, so each can still be rejected.
     #[must_use]
     pub fn clone_receipt(&self) -> Receipt {
         Receipt::combine(Otlp::receipts(self).cloned())

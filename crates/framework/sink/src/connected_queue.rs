@@ -141,8 +141,8 @@ impl<P: Payload> ConnectedQueue<P> {
         OrderingRegistration::evacuate(self.ordering, self.transfer, self.delivery).await
     }
 
-    /// Shuts down at process exit, within [`EXIT_DEADLINE`](crate::EXIT_DEADLINE) unless the remaining data is
-    /// transferred to other nodes.
+    /// Shuts down at process exit, within [`EXIT_DEADLINE`](crate::EXIT_DEADLINE) unless the remaining data
+    /// is transferred to other nodes.
     pub async fn exit(self) -> DrainResult {
         drop(self.tasks);
         OrderingRegistration::exit(self.ordering, self.transfer, self.delivery).await

@@ -111,7 +111,7 @@ pub trait Writer: Sized + Send + Sync + 'static {
     /// Returns the HTTP client settings of an endpoint.
     fn client(endpoint: &Self::Endpoint) -> (&HttpClientConfig, Option<&CloudAuthConfig>);
 
-    /// Returns what the [ordered](crate::Order::BySource) endpoints share. Called once, after [`Writer::new`].
+    /// Returns what the [ordered](crate::Order::BySource) endpoints share. It is called once.
     fn ordering(&self, _setup: &Setup) -> Option<OrderingSpec> {
         None
     }

@@ -189,7 +189,7 @@ impl LayoutMapper {
         Some((batch.without_rows(&redundant, layout), merged))
     }
 
-    /// Counts dropped duplicates whose value differs from that of the retained sample, and returns their number.
+    /// Records and returns the number of dropped duplicates whose value differs from the retained one.
     fn record_merged(
         &self,
         duplicates: &DuplicateRows,

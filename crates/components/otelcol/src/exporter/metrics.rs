@@ -15,8 +15,8 @@ use crate::rpc::RpcMetrics;
 const BYTE_BUCKETS: &[f64] =
     &[10.0, 25.0, 50.0, 75.0, 100.0, 250.0, 500.0, 750.0, 1000.0, 2000.0, 3000.0, 4000.0, 5000.0, 6000.0];
 
-/// Registers the metrics of an endpoint of `component`, and the counters of its queue. `url` and `path` are the
-/// values of the labels `url` and `url_path`. Only HTTP exporters have the latter.
+/// Registers the metrics of an endpoint of `component`, and the counters of its queue. `url` and `path` are
+/// the values of the labels `url` and `url_path`. Only HTTP exporters have the latter.
 pub(super) fn register(
     component: &str,
     target: &Target,

@@ -20,7 +20,8 @@ pub(super) enum Combines {
     OverTime,
     /// The items of a source in one batch, as in Alloy.
     WithinBatch,
-    /// Different sources, because the arguments remove their labels. `aggregate_verifier` checks `prometheus.aggregate`.
+    /// Different sources, because the arguments remove their labels.
+    /// `aggregate_verifier` checks `prometheus.aggregate`.
     Sources,
 }
 

@@ -87,7 +87,7 @@ impl Subject {
         Ok(Self { harness, exports, input: case.input })
     }
 
-    /// Sends one batch, and returns its number of lines, samples, profiles, spans, data points or log records.
+    /// Sends one batch, and returns the number of items that an account counts for it.
     fn send(&self, batch: &[Item], receipt: &Receipt) -> Result<usize, String> {
         let _runtime = self.harness.handle().enter();
         items::send(batch, self.input, receipt, &self.exports)

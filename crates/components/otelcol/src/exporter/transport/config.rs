@@ -1,4 +1,4 @@
-//! What the choice of a transport means for a target: its client, and the metadata that is queued with its data.
+//! What a target's transport determines: its client, and the metadata that is queued with its data.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};

@@ -20,7 +20,7 @@ use super::payload::QueuedTelemetry;
 
 /// Carries export requests to a backend.
 pub(super) trait Transport: Send + Sync {
-    /// Encodes an export request once for all of its attempts. `metadata` has the lines that were queued with it.
+    /// Encodes an export request once for all attempts. `metadata` has the lines that were queued with it.
     fn prepare(self: Arc<Self>, export: Bytes, metadata: Box<str>) -> Box<dyn Prepared>;
 
     /// Returns the check that shows whether the backend is reachable while there is no data.
