@@ -7,7 +7,7 @@ collectorCommon:
       # Set this to the registry that you pushed the image to.
       registry: registry.example
       repository: collector
-      tag: 2.0.0
+      tag: 2.1.0
 
     # The collector watches its own configuration.
     configReloader:

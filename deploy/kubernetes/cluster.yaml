@@ -6,10 +6,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   maxUnavailable: 1
@@ -26,10 +26,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 automountServiceAccountToken: true
 ---
@@ -40,10 +40,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 data:
   config.alloy: |2
@@ -151,10 +151,10 @@ kind: ClusterRole
 metadata:
   name: collector
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 rules:
   - apiGroups:
@@ -240,10 +240,10 @@ kind: ClusterRoleBinding
 metadata:
   name: collector
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -261,10 +261,10 @@ metadata:
   name: collector-local
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 rules:
   - apiGroups:
@@ -284,10 +284,10 @@ metadata:
   name: collector-local
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
@@ -306,10 +306,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   type: ClusterIP
@@ -332,10 +332,10 @@ metadata:
   name: collector-cluster
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   clusterIP: None
@@ -358,10 +358,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   scaleTargetRef:
@@ -403,10 +403,10 @@ metadata:
   name: collector
   namespace: monitoring
   labels:
-    helm.sh/chart: "collector-2.0.0"
+    helm.sh/chart: "collector-2.1.0"
     app.kubernetes.io/name: "collector"
     app.kubernetes.io/instance: "collector"
-    app.kubernetes.io/version: "2.0.0"
+    app.kubernetes.io/version: "2.1.0"
     app.kubernetes.io/managed-by: "Helm"
 spec:
   minReadySeconds: 0
@@ -438,7 +438,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: collector
-          image: "collector:2.0.0"
+          image: "collector:2.1.0"
           imagePullPolicy: IfNotPresent
           args:
             - run

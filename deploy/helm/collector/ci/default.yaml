@@ -1,6 +1,6 @@
 # With no values set, the chart uses Alloy's defaults.
 # has: kind: DaemonSet
-# has: image: "collector:2.0.0"
+# has: image: "collector:2.1.0"
 # has: --storage.path=/tmp/alloy
 # has: mountPath: "/tmp/alloy"
 # has: safe-to-evict-local-volumes: collector-storage

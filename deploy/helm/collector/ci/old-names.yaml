@@ -1,5 +1,5 @@
 # Legacy keys that Alloy's chart still accepts, and values copied from its values.yaml.
-# has: image: "docker.io/collector:2.0.0"
+# has: image: "docker.io/collector:2.1.0"
 # has: kind: HorizontalPodAutoscaler
 # has: maxReplicas: 7
 # has: --storage.path=/old
