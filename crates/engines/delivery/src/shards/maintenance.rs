@@ -55,6 +55,7 @@ async fn run_periodic_work<R: Protocol>(context: &ShardContext<R>) {
         && let Some(partitions) = partitions.upgrade()
     {
         protocol.tick();
+        context.policy.overtaken.lock().expire(Instant::now());
         context.policy.rejected_targets.lock().expire(Instant::now());
         endpoint.report_backlog();
         endpoint.expire_served(SERVED_WINDOW);

@@ -10,6 +10,7 @@
 //! | interrupted | The first rows leave the queue, and the others form a new request. | this one |
 //! | rejected like an empty request | A setting is wrong, so it counts as failed. | `empty_request` |
 //! | rejected | Halve within the budget, and give up what remains. | `rejection`, `request_budget` |
+//! | rejected for its time | First, scrapes that are overtaken get their own requests. | `overtaken` |
 //! | too large | Halve, and build smaller requests for a while. | `rejection`, `size_limit` |
 //! | failed | Retry with backoff. A tenant moves to a partition first. | `failure`, `partitions` |
 //! | failed while other data succeeds | It counts as rejected, and is retried from disk. | `comparison`, `replay` |
@@ -19,6 +20,7 @@ mod comparison;
 mod empty_request;
 mod failure;
 mod maintenance;
+mod overtaken;
 mod rejected_targets;
 mod rejection;
 mod replay;
@@ -33,14 +35,16 @@ use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use hashbrown::HashSet;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
-use crate::config::QueueConfig;
+use crate::config::{QueueConfig, SendOrder};
 use crate::endpoint::Endpoint;
 use crate::partition_key::{PartitionKey, QueueRole};
 use crate::partitions::{Partitions, StartFn};
+use crate::payload::Payload as _;
 use crate::protocol::{BuiltRequest, Protocol};
 use crate::queue::{Position, Resolution, Slice, Step};
 use crate::read_gate::ReadGate;
@@ -51,6 +55,7 @@ use crate::status::LossScope;
 use attempts::RetryState;
 use comparison::Evidence;
 use empty_request::EmptyRequests;
+use overtaken::OvertakenScrapes;
 use rejected_targets::RejectedTargets;
 use request::{Request, first_rows};
 use request_budget::{Expense, RequestBudget};
@@ -65,6 +70,7 @@ struct PolicyState {
     budget: Mutex<RequestBudget>,
     empty_requests: EmptyRequests,
     evidence: Mutex<Evidence>,
+    overtaken: Mutex<OvertakenScrapes>,
     rejected_targets: Mutex<RejectedTargets>,
 }
 
@@ -92,6 +98,7 @@ impl<R: Protocol> ShardContext<R> {
             budget: Mutex::new(RequestBudget::new(Instant::now())),
             empty_requests: EmptyRequests::default(),
             evidence: Mutex::default(),
+            overtaken: Mutex::default(),
             rejected_targets: Mutex::default(),
         });
 
@@ -164,6 +171,8 @@ pub(crate) struct Shard<R: Protocol> {
     splits: SplitStack,
     /// The time that rejected requests have taken since the shard last delivered data or was idle.
     futile_time: Duration,
+    /// The same for requests with overtaken scrapes, which no delivery resets.
+    overtaken_time: Duration,
     /// The retry state of the current request, or of the previous one between requests.
     retry_state: RetryState,
     /// The state that the next request continues, with its count of failures and its backoff.
@@ -190,6 +199,7 @@ impl<R: Protocol> Shard<R> {
             state: R::Shard::default(),
             splits: SplitStack::default(),
             futile_time: Duration::ZERO,
+            overtaken_time: Duration::ZERO,
         };
 
         if let Some(at) = shard.context.resume_at {
@@ -212,8 +222,10 @@ impl<R: Protocol> Shard<R> {
             let step = queue.with_queue(|queue| queue.step(lane, due_by));
 
             // A shard also waits while the lanes change, which does not end a backlog.
-            if step != Step::Send && !shard.futile_time.is_zero() && !shard.is_behind() {
+            let has_searched = !(shard.futile_time.is_zero() && shard.overtaken_time.is_zero());
+            if step != Step::Send && has_searched && !shard.is_behind() {
                 shard.futile_time = Duration::ZERO;
+                shard.overtaken_time = Duration::ZERO;
             }
 
             match step {
@@ -261,11 +273,19 @@ impl<R: Protocol> Shard<R> {
     fn build(&mut self, first: Slice<R::Payload>, end: Position) -> Request<R> {
         let policy = self.context.policy.clone();
         let is_rejected_target = policy.rejected_targets.lock().contains(&first.payload);
+        let is_overtaken = policy.overtaken.lock().contains(&first.payload);
 
         let mut has_skipped = false;
+        // The payloads of a source keep their order, because an overtaken one may have other series.
+        let mut skipped_sources = HashSet::new();
         let mut following = self.slices(first.end(), end);
         let sharing = following.by_ref().filter(|slice| {
-            let may_share = policy.rejected_targets.lock().contains(&slice.payload) == is_rejected_target;
+            if policy.overtaken.lock().contains(&slice.payload) != is_overtaken {
+                skipped_sources.insert(slice.payload.source());
+            }
+
+            let may_share = !skipped_sources.contains(&slice.payload.source())
+                && policy.rejected_targets.lock().contains(&slice.payload) == is_rejected_target;
             has_skipped |= !may_share;
             may_share
         });
@@ -319,6 +339,7 @@ impl<R: Protocol> Shard<R> {
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
                 self.futile_time = Duration::ZERO;
+                self.record_progress(request);
                 self.context.size_limit.record_success(request.built.bytes, elapsed);
                 self.record_stored(request, &response);
                 self.finish(request, Instant::now() - elapsed);
@@ -334,6 +355,16 @@ impl<R: Protocol> Shard<R> {
             Outcome::TooLarge => self.shrink(request, response).await,
             Outcome::Unsendable => self.give_up(request, &response).await,
             Outcome::Failed => AttemptResult::Failed(response),
+        }
+    }
+
+    /// Notes how far the sources of a stored request have got.
+    fn record_progress(&self, request: &Request<R>) {
+        // In any other order, new data overtakes every backlog, and the backend accepts that.
+        if self.context.config.order == SendOrder::Strict {
+            let payloads = request.slices.iter().map(|slice| &slice.payload);
+            let group = request.first().group();
+            self.context.policy.overtaken.lock().record_delivery(group, payloads, Instant::now());
         }
     }
 

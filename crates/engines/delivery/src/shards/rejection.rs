@@ -36,14 +36,24 @@ impl<R: Protocol> Shard<R> {
         self.context.queue.record_processed(0, elapsed);
         self.context.queue.record_rejected();
 
-        if self.has_one_target(request) {
+        if response.is_about_time() && self.begin_separating_overtaken(request, now) {
+            self.splits = SplitStack::default();
+            return self.replace(request);
+        }
+
+        let is_overtaken = self.context.policy.overtaken.lock().contains(request.first());
+        let futile_time = if is_overtaken { &mut self.overtaken_time } else { &mut self.futile_time };
+        *futile_time += elapsed;
+        let is_futile = *futile_time > MAX_FUTILE_HALVING;
+
+        // The next scrapes of a target are not at fault if this one was merely too late.
+        if self.has_one_target(request) && !is_overtaken {
             self.context.policy.rejected_targets.lock().record(request.first(), now);
         }
 
-        self.futile_time += elapsed;
         let may_all_be_invalid = response.is_about_time() || self.has_rejected_targets(request);
 
-        if may_all_be_invalid && self.futile_time > MAX_FUTILE_HALVING {
+        if may_all_be_invalid && is_futile {
             // The remaining halves join the next request.
             self.splits = SplitStack::default();
         } else if !(may_all_be_invalid && self.is_slow_search(request, elapsed)) && self.halve(request) {
@@ -52,6 +62,15 @@ impl<R: Protocol> Shard<R> {
 
         let outdated = self.outdated_part(request, response);
         self.give_up(outdated.as_ref().unwrap_or(request), response).await
+    }
+
+    /// Records an error about time. Returns whether the request has overtaken scrapes that get their own
+    /// requests from now on.
+    fn begin_separating_overtaken(&self, request: &Request<R>, now: Instant) -> bool {
+        let mut overtaken = self.context.policy.overtaken.lock();
+
+        overtaken.record_rejection(now)
+            && request.slices.iter().any(|slice| overtaken.contains(&slice.payload))
     }
 
     /// Returns whether overdue data would wait for a search within one scrape, at `elapsed` per request.

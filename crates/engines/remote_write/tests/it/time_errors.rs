@@ -179,6 +179,47 @@ async fn outdated_backlog_neither_costs_nor_delays_the_fresh_scrapes_behind_it()
     }
 }
 
+/// The backlog of a node that returned late is valid only for the targets that were deleted meanwhile.
+#[tokio::test(start_paused = true)]
+async fn overtaken_scrapes_neither_cost_nor_delay_the_other_scrapes_of_their_request() {
+    for latency_ms in [20, 300, 1_000] {
+        let pipeline = Pipeline::start(latency_ms, |_, _| None);
+        let targets = Vec::from_iter((0..8).map(|source| Target::new(source, 10)));
+        let remaining = || targets.iter().step_by(2);
+
+        remaining().for_each(|target| pipeline.send(target.batch(120_000)));
+        sleep(15 * SECOND).await;
+
+        for round in [0, 15_000, 30_000] {
+            targets.iter().for_each(|target| pipeline.send(target.batch(round)));
+        }
+        remaining().for_each(|target| pipeline.send(target.batch(135_000)));
+        sleep(15 * SECOND).await;
+
+        assert_eq!((pipeline.stored(), pipeline.failed()), (2 * 40 + 3 * 40, 3 * 40), "{latency_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn older_scrapes_of_other_series_keep_their_order_after_an_error_about_time() {
+    let pipeline = Pipeline::start(50, |_, time| (time < 0).then_some(OUT_OF_ORDER));
+    let [first, other] = [1, 2].map(|source| Target::new(source, 10));
+    let with_first_source = |target: &Target, time| {
+        let mut batch = target.batch(time);
+        batch.source = 1;
+        batch
+    };
+
+    pipeline.scrape(&Target::new(3, 1), -1..0, SECOND).await;
+    pipeline.scrape(&first, 100..101, SECOND).await;
+
+    pipeline.send(Target::new(4, 10).batch(100));
+    [50, 150].into_iter().for_each(|time| pipeline.send(with_first_source(&other, time)));
+    sleep(MINUTE).await;
+
+    assert_eq!((pipeline.stored(), pipeline.failed()), (40, 1));
+}
+
 #[tokio::test(start_paused = true)]
 async fn rejected_series_in_a_backlog_costs_other_targets_nothing() {
     for latency_ms in [20, 300, 1_000] {
