@@ -37,10 +37,13 @@ pub(super) struct Placement {
 impl Placement {
     /// Returns the index of the first node in a key's order of preference that is not known to lack the key.
     pub(super) fn first_candidate(&self, key: u64, entry: &Entry) -> Option<usize> {
-        self.proposal.first_accepted(key, &entry.key_placement, |index| match self.ids[index] {
+        let may_have_key = |index: usize| match self.ids[index] {
             None => entry.discovered(),
             Some(peer) => !entry.undiscovered_by.contains(&peer),
-        })
+        };
+
+        let preferred = self.proposal.first_accepted(key, &entry.key_placement, may_have_key);
+        preferred.or_else(|| entry.key_placement.last_resorts().find(|index| may_have_key(*index)))
     }
 }
 

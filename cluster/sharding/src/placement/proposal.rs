@@ -52,9 +52,15 @@ impl KeyPlacement {
         self.replica.as_ref().map_or(0, |replica| replica.rank)
     }
 
-    /// Returns the proposed owners of the lower-ranked replicas. They never hold this replica.
+    /// Returns the proposed owners of the lower-ranked replicas. They are the last choice for this replica.
     fn lower_rank_owners(&self) -> &[u32] {
         self.replica.as_ref().map(|replica| &*replica.lower_rank_owners).unwrap_or_default()
+    }
+
+    /// Returns the nodes that hold this replica beside another one if no other node has discovered the key.
+    /// A replica for which the cluster is too small has none.
+    pub(crate) fn last_resorts(&self) -> impl Iterator<Item = usize> {
+        self.lower_rank_owners().iter().filter(|_| self.owner.is_some()).map(|node| *node as usize)
     }
 }
 
@@ -161,7 +167,8 @@ impl Proposal {
             .map_or(Basis::Ring, |choice| choice.basis)
     }
 
-    /// Returns the first node that satisfies `accepts`, starting with the key's proposed owner.
+    /// Returns the first node that satisfies `accepts`, starting with the key's proposed owner. It skips the
+    /// owners of lower-ranked replicas.
     pub(crate) fn first_accepted(
         &self,
         key: u64,
@@ -180,6 +187,7 @@ impl Proposal {
         let Some(owner) = key_placement.owner else { return Vec::new() };
         let mut order = self.ring.preference(owner as usize, replica_key(key, key_placement.rank()));
         order.retain(|index| !contains_node(key_placement.lower_rank_owners(), *index));
+        order.extend(key_placement.last_resorts());
         order
     }
 

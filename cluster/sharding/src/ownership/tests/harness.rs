@@ -93,13 +93,13 @@ impl Harness {
                 Action::Send { to, envelope } => {
                     self.in_flight.push_back((name.to_owned(), to.to_string(), envelope.clone()))
                 }
-                Action::Stop { key, reason: StopReason::Handover { .. }, .. }
+                Action::Stop { domain, key, reason: StopReason::Handover { .. } }
                     if !self.manual_stop.contains(name) =>
                 {
                     let stopped = vec![self.stopped(name, *key)];
                     let now = self.now(name);
                     let follow_up_actions =
-                        self.machines.get_mut(name).unwrap().stopped(now, DOMAIN, stopped);
+                        self.machines.get_mut(name).unwrap().stopped(now, domain, stopped);
                     self.log.push((name.to_owned(), action));
                     self.execute(name, follow_up_actions);
                     continue;

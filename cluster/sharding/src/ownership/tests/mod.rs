@@ -10,4 +10,5 @@ mod harness;
 mod incremental;
 mod lagging;
 mod leaving;
+mod replicas;
 mod surge;
