@@ -75,8 +75,8 @@ pub enum StartReason {
         /// The previous owner.
         from: Name,
     },
-    /// A peer declined the handover. If this node has lost the key from discovery too, it only retains the
-    /// key in order to end or hand over its series.
+    /// A peer declined the handover, or left before the grant. If this node has lost the key from discovery
+    /// too, it only retains the key in order to end or hand over its series.
     Returned {
         /// The peer that declined.
         by: Name,

@@ -144,8 +144,9 @@ impl Domain {
             let is_within_limit = state.as_ref().is_none_or(|state| state.len() <= MAX_STATE_BYTES);
             cx.counters.states_dropped += u64::from(!is_within_limit);
 
+            let to = release.to;
             let granted = PendingGrant {
-                to: release.to,
+                to,
                 claim: release.claim,
                 last_ms: release.clock.instant(last_slot),
                 clock: release.clock,
@@ -155,8 +156,10 @@ impl Domain {
             };
             entry.token = TokenState::Granted(Box::new(granted));
 
-            // If the new owner has left in the meantime, the token becomes unowned.
-            entry.forget_departed_peers(cx.peers);
+            // The token was never sent, so no other node can hold it, and the series can continue here.
+            if !cx.peers.is_alive(to) {
+                entry.resume_after_decline(cx, &self.name, key, to);
+            }
             self.process_key(cx, key);
         }
     }

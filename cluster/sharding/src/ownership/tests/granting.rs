@@ -97,6 +97,21 @@ fn token_sent_to_departed_peer_is_reclaimed() {
 }
 
 #[test]
+fn key_resumes_with_its_state_if_the_new_owner_leaves_during_the_last_scrape() {
+    let (mut harness, key) = releasing();
+    let stopped = harness.stopped("a", key);
+    let last = stopped.last_slot.unwrap();
+    harness.machines.remove("b");
+    harness.view("a", &["a"]);
+
+    harness.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
+
+    assert_eq!(harness.owners(key), ["a"]);
+    let start = harness.last_start("a");
+    assert_eq!((start.first_slot, start.state.is_some()), (last + 1, true));
+}
+
+#[test]
 fn declined_key_resumes_with_its_state() {
     let (mut harness, key) = releasing();
     harness.keys("b", []);
