@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::action::{Counters, StartReason};
+use super::action::Counters;
 use super::entry::{Entry, TokenState};
 use super::message::ClaimNumber;
 use super::mutant::Mutant;
@@ -153,12 +153,19 @@ impl Context<'_> {
     /// and its own discovery turned out to be failing.
     pub(super) fn is_presumed_deleted(&self, domain: &str, key: u64, entry: &Entry) -> bool {
         let TokenState::Held(held) = &entry.token else { return false };
-        let StartReason::Handover { from } = &held.reason else { return false };
+        let Some(from) = held.granted_by else { return false };
 
         // A lagging node also reports the keys as unknown that it leaves to others.
-        !self.lagging.contains(from)
-            && entry.undiscovered_by.iter().any(|peer| self.name(*peer) == *from)
+        !self.lagging.contains(&self.name(from))
+            && entry.undiscovered_by.contains(&from)
             && self.is_beyond_stale_share(domain, key, entry)
+    }
+
+    /// Returns whether a leaving node must end the series of a key that no participant has. If its own discovery
+    /// fails, it would not find the key after a restart either.
+    pub(super) fn ends_on_leave(&self, domain: &str, entry: &Entry) -> bool {
+        self.is_dropped_by_witness(entry)
+            || self.stale.contains(domain) && entry.key_placement.owner.is_some()
     }
 
     /// Returns whether a participant had discovered the key, and has dropped it since. That distinguishes a

@@ -308,7 +308,7 @@ impl Domain {
             TokenState::Held(_) => {
                 !lingering
                     && cx.candidate(key, entry) == Candidate::Unassigned
-                    && !cx.is_dropped_by_witness(entry)
+                    && !cx.ends_on_leave(&self.name, entry)
             }
             _ => false,
         })
@@ -421,7 +421,7 @@ impl Entry {
             }
             // This node would exit before its own discovery reports the deletion.
             (TokenState::Held(_), Candidate::Unassigned)
-                if cx.is_leaving_for(LINGER_MS) && cx.is_dropped_by_witness(self) =>
+                if cx.is_leaving_for(LINGER_MS) && cx.ends_on_leave(domain, self) =>
             {
                 self.record_last_slot(cx.now.wall_ms);
                 self.end_series(cx, domain, key);
@@ -456,7 +456,8 @@ impl Entry {
             TokenState::Retained(_) => {
                 let since_ms = cx.now.wall_ms;
                 let reason = StartReason::Rescheduled;
-                self.token = TokenState::Held(Box::new(HeldKey { first_slot, since_ms, reason }));
+                self.token =
+                    TokenState::Held(Box::new(HeldKey { first_slot, since_ms, reason, granted_by: None }));
             }
             _ => return,
         }
@@ -483,6 +484,7 @@ impl Entry {
             first_slot: start.first_slot,
             since_ms: cx.now.wall_ms,
             reason: start.reason.clone(),
+            granted_by: None,
         }));
         self.clear_trail();
         self.history_mut().min_query_round = cx.sequence;

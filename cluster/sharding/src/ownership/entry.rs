@@ -140,6 +140,8 @@ pub(super) struct HeldKey {
     pub(super) first_slot: SlotNumber,
     pub(super) since_ms: u64,
     pub(super) reason: StartReason,
+    /// The peer that handed the key over. Unlike the name in `reason`, it excludes later incarnations.
+    pub(super) granted_by: Option<PeerId>,
 }
 
 /// A key that was held here and is no longer discovered. It is not scraped, but this node retains its token,

@@ -352,6 +352,9 @@ impl Entry {
             gap: Some(gap),
         };
         self.acquire(cx, start, Some(name));
+        if let TokenState::Held(held) = &mut self.token {
+            held.granted_by = Some(from);
+        }
         GrantOutcome::Accepted
     }
 }

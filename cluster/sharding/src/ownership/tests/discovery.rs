@@ -1,7 +1,9 @@
 //! Tests of keys that only some nodes have discovered.
 
 use super::harness::{DOMAIN, Harness, clock, keys_owned_by, view};
-use crate::ownership::{Message, NodeState, Phase, StaleDomains, StartReason, StopReason, View};
+use crate::ownership::{
+    Message, NodeState, Ownership, Phase, Settings, StaleDomains, StartReason, StopReason, View,
+};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
@@ -280,6 +282,51 @@ fn stale_node_drops_the_keys_that_it_took_over_before_it_noticed() {
     harness.advance(5_000);
     assert!(harness.owners(deleted).is_empty());
     assert_eq!(harness.owners(local), ["c"], "no other node has ever discovered it");
+}
+
+#[test]
+fn stale_node_keeps_the_keys_of_a_restarted_node_that_has_yet_to_discover_them() {
+    let key = keys_owned_by("a", &["a", "c"], 1)[0];
+    let mut harness = Harness::cluster(&["a", "c"]);
+    harness.keys("a", [key]);
+    harness.keys("c", [key]);
+
+    let leaving = [("a", NodeState::Terminating), ("c", NodeState::Participant)];
+    harness.view_with_states("a", &leaving);
+    harness.view_with_states("c", &leaving);
+    harness.advance(1_000);
+    assert_eq!(harness.owners(key), ["c"]);
+
+    let mut restarted = view(&[("a", NodeState::Participant), ("c", NodeState::Participant)]);
+    restarted.nodes[0].incarnation = 2;
+    harness.machines.insert("a".into(), Ownership::new(Settings::new("test", "a", 2), harness.now("a")));
+    harness.input("a", |machine, now| machine.set_view(now, restarted.clone()));
+    harness.keys("a", []);
+
+    let stale = StaleDomains([DOMAIN.to_owned()].into());
+    harness.input("c", |machine, now| machine.set_view(now, View { stale, ..restarted }));
+    harness.advance(5_000);
+    assert_eq!((harness.owners(key), harness.stops("c")), (vec!["c".to_owned()], Vec::new()));
+}
+
+#[test]
+fn stale_node_that_leaves_ends_the_keys_that_no_participant_has_discovered() {
+    for (peer_state, stops) in
+        [(NodeState::Participant, vec![StopReason::Undiscovered]), (NodeState::Viewer, Vec::new())]
+    {
+        let mut harness = Harness::cluster(&["a", "c"]);
+        harness.keys("a", []);
+        harness.keys("c", [1]);
+        harness.advance(1_000);
+
+        let nodes = [("a", peer_state), ("c", NodeState::Terminating)];
+        let stale = StaleDomains([DOMAIN.to_owned()].into());
+        harness.view_with_states("a", &nodes);
+        harness.input("c", |machine, now| machine.set_view(now, View { stale, ..view(&nodes) }));
+        harness.advance(6_000);
+
+        assert_eq!(harness.stops("c"), stops);
+    }
 }
 
 #[test]
