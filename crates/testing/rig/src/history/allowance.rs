@@ -273,7 +273,7 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         let may_have_listed_it =
             history.is_removed(target, kill.span.to_ms) && may_have_outlasted_owner(&kill.node);
         let may_have_inherited = may_have_listed_it
-            || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS
+            || TimeRange::new(kill.ready_ms, kill.ready_ms + RAMP_UP_MS).overlaps(until_kill)
             || history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
         if !(was_owner(&kill.node) || kill.targets.contains(&target) || may_have_inherited) {
             return None;

@@ -511,6 +511,18 @@ fn crash_of_a_node_that_dropped_the_target_before_its_owner_excuses_no_marker() 
 }
 
 #[test]
+fn crash_of_a_new_node_excuses_markers_only_if_it_took_targets_after_the_last_scrape() {
+    let after_crash = |ready_slot| {
+        let mut run = unmarked_after_staggered_removal().kill("early", 15, false);
+        run.0.kills[0].ready_ms = slot_start_ms(ready_slot);
+        run
+    };
+
+    after_crash(2).expect(&[], &[(Allowance::Unsynced, 1)]);
+    after_crash(0).expect(&[ViolationKind::StalenessMarker], &[]);
+}
+
+#[test]
 fn partition_excuses_markers_only_if_it_cut_off_a_possible_owner() {
     let with_partition = |node, slots| unmarked_after_staggered_removal().cut_off(node, slots);
 
