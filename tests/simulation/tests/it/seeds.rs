@@ -20,6 +20,18 @@ fn seeded_schedules_keep_the_guarantees() {
     check(seeds);
 }
 
+/// A crash leaves two nodes for two replicas, and discovery fails on one of them.
+#[test]
+fn replica_is_scraped_while_only_one_node_has_its_target() {
+    check([217]);
+}
+
+/// A crashed node returns late, and its backlog is valid only for the targets that were deleted meanwhile.
+#[test]
+fn partly_outdated_backlog_delays_no_fresh_sample() {
+    check([366, 407]);
+}
+
 /// In this schedule, five nodes crash within 21 s while the links are slow.
 #[test]
 fn crashes_over_congested_links_are_taken_over_in_time() {
