@@ -32,6 +32,12 @@ fn partly_outdated_backlog_delays_no_fresh_sample() {
     check([366, 407]);
 }
 
+/// A component is renamed during a partition, so the sides claim a new target under different names.
+#[test]
+fn target_whose_claims_merge_gets_no_staleness_markers() {
+    check([579]);
+}
+
 /// In this schedule, five nodes crash within 21 s while the links are slow.
 #[test]
 fn crashes_over_congested_links_are_taken_over_in_time() {

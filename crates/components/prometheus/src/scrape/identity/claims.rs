@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use cluster::ownership::{KeySet, MAX_STATE_BYTES, Name};
-use cluster::{ClaimEvent, domain_of_rank};
+use cluster::{ClaimEvent, StopCause, domain_of_rank};
 use key_map::{KeyMap, PackedMap};
 use scrape::Engine;
 use tokio::sync::{mpsc, watch};
@@ -148,8 +148,12 @@ impl ReplicaClaims {
                         self.key_domains.insert(start.key, domain);
                         return Some(ClaimEvent::Start(start));
                     }
-                    DomainMessage::Event(domain, ClaimEvent::Stop(stop)) => {
+                    DomainMessage::Event(domain, ClaimEvent::Stop(mut stop)) => {
                         if self.stop_applies(&domain, stop.key) {
+                            // The target was not deleted, and its owner in the other domain continues it.
+                            if stop.reason == StopCause::Undiscovered && self.has_moved(&domain, stop.key) {
+                                stop.reason = StopCause::Fenced;
+                            }
                             return Some(ClaimEvent::Stop(stop));
                         }
                     }
@@ -177,6 +181,13 @@ impl ReplicaClaims {
             self.key_domains.remove(&key);
         }
         applies
+    }
+
+    /// Whether the replica now claims a key in another domain than this one.
+    fn has_moved(&self, domain: &Name, key: u64) -> bool {
+        let current = self.published.domain_of(key, &self.keys.pool.name);
+
+        current.is_some_and(|current| domain_of_rank(current, self.keys.rank) != **domain)
     }
 
     /// Applies claims that were resolved after the targets were set.
