@@ -1,4 +1,4 @@
-# The receiver is down for a minute, then returns errors, then responds slowly. All samples scraped meanwhile arrive in order.
+# The backend is down for a minute, then returns errors, then responds slowly. All samples scraped meanwhile arrive in order.
 #
 #   collector loadtest --scenario deploy/loadtest/receiver-down.yaml
 cluster:

@@ -1,5 +1,5 @@
 # Unresponsive nodes. One node is paused for less than the failure detection timeout, then one for longer. Finally, one is
-# partitioned from its peers but can still reach the targets and the receiver. Duplicates are unavoidable in that case,
+# partitioned from its peers but can still reach the targets and the backend. Duplicates are unavoidable in that case,
 # because both sides scrape (docs/concepts/cluster.md#failures).
 #
 #   collector loadtest --scenario deploy/loadtest/silence.yaml

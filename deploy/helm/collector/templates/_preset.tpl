@@ -4,7 +4,7 @@
 {{- define "collector.presetHandlers" -}}
 {{- $alloy := .Values.alloy -}}
 {{- if not (pick ($alloy.livenessProbe | default dict) "exec" "grpc" "httpGet") }}
-# Does not use /-/healthy, which also fails when only the receiver is down.
+# Does not use /-/healthy, which also fails when only the backend is down.
 alloy.livenessProbe:
   tcpSocket:
     port: {{ $alloy.listenPort }}
