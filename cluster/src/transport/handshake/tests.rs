@@ -155,6 +155,17 @@ async fn key_does_not_encrypt_again_over_tls() {
     assert_eq!(readable_messages(&a, &b).await, [true; 2]);
 }
 
+/// The values are the first four bytes of each MAC, computed with Python's `hmac`.
+#[test]
+fn frame_macs_keep_their_format() {
+    let key = Key::new(b"0123456789abcdef").unwrap();
+    let (mut opener, mut accepter) = key.frame_macs(&auth::transcript(b"a", b"b"));
+    let next = |mac: &mut FrameMac| u32::from_be_bytes(mac.next(b"h", b"p")[..4].try_into().unwrap());
+
+    assert_eq!([next(&mut opener), next(&mut opener)], [0x0efa3b0a, 0xd900ef2e]);
+    assert_eq!([next(&mut accepter), next(&mut accepter)], [0xe85edbcd, 0x849f7390]);
+}
+
 /// Edits the message in a chunk that is one frame of `kind`.
 fn edit_frame<M: Message + Default>(chunk: Bytes, kind: FrameKind, edit: fn(&mut M)) -> Bytes {
     if chunk[4] != kind as u8 {
@@ -183,6 +194,25 @@ async fn keyed_stream_without_encryption_is_rejected_with_the_upgrade_step() {
         let error = opened.err().unwrap();
         assert!(matches!(error, DialError::Rejected { reason: RejectReason::Version, .. }), "{error}");
         assert_eq!(error.remedy(), UPGRADE_STEP);
+        assert!(accepted.is_err());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn handshake_that_is_edited_in_transit_fails_the_proof() {
+    let edits: [fn(Bytes) -> Bytes; 2] = [
+        |chunk| edit_frame(chunk, FrameKind::Hello, |hello: &mut Hello| hello.compression ^= 1),
+        |chunk| {
+            edit_frame(chunk, FrameKind::Challenge, |challenge: &mut Challenge| challenge.compression ^= 1)
+        },
+    ];
+
+    for edit in edits {
+        let (a, b) = (local("a", "blue", Some(KEY)), local("b", "blue", Some(KEY)));
+        let (opened, accepted, _) = relayed_handshake(&a, &b, edit).await;
+
+        let error = opened.err().unwrap();
+        assert!(matches!(error, DialError::Rejected { reason: RejectReason::Key, .. }), "{error}");
         assert!(accepted.is_err());
     }
 }
