@@ -2,8 +2,9 @@
 //! language.
 
 use component::{BuildError, DropRecorder, Fanout, Footprint, Setup, Transform};
+use model::Receipt;
 use model::flow::Consume as _;
-use otlp::{Entry, Kind, Otlp, Telemetry};
+use otlp::{Entry, Kind, Otlp, Part, Telemetry};
 use ottl::{Condition, Context, Scratch, Statement};
 use syntax::Block;
 
@@ -280,7 +281,9 @@ impl TransformProcessor {
             let (edited, added) = group.apply(unit, &self.failures, &mut is_ok);
             unit = edited;
             if let Some(added) = added {
-                unit.append(group.apply_to_added(added, &self.failures, &mut is_ok));
+                let added = group.apply_to_added(added, &self.failures, &mut is_ok);
+                let added = added.map(|part| Part { receipt: receipt_of_sources(&part, &unit), ..part });
+                unit.append(added);
             }
             if !is_ok {
                 return Err(unit);
@@ -288,4 +291,10 @@ impl TransformProcessor {
         }
         Ok(unit)
     }
+}
+
+/// Returns the receipt for metrics that statements created from the parts of `input` with the same origin.
+fn receipt_of_sources(added: &Part, input: &Telemetry) -> Receipt {
+    let sources = input.parts().iter().filter(|part| part.origin == added.origin);
+    Receipt::combine(sources.map(|part| part.receipt.clone()))
 }
