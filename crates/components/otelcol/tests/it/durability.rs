@@ -254,6 +254,7 @@ async fn loki_exporter_propagates_downstream_acknowledgment() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn prometheus_exporter_acknowledges_from_memory() {
-    assert_eq!(status_through::<Prometheus>(Kind::Metrics, false).await, 200);
+async fn prometheus_exporter_propagates_downstream_acknowledgment() {
+    assert_eq!(status_through::<Prometheus>(Kind::Metrics, true).await, 200);
+    assert_eq!(status_through::<Prometheus>(Kind::Metrics, false).await, 503);
 }
