@@ -450,6 +450,7 @@ mod tests {
                 "aggregate_verifier",
                 "rig",
                 "e2e",
+                "harness",
                 "simulation",
                 "wall_clock",
                 "workspace_hack",
