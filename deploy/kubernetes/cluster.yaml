@@ -463,7 +463,7 @@ spec:
                   fieldPath: spec.nodeName
             # A hash of this template. After an upgrade, a hook waits for the pods that have it.
             - name: COLLECTOR_REVISION
-              value: "7a1b7f0fb613bbca"
+              value: "aad2dc517cea3007"
             - name: COLLECTOR_SERVER_HTTP_ACCESS
               value: local
             # Commands in the container, such as those of lifecycle hooks, authenticate with the key.
