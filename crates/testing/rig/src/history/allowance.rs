@@ -60,21 +60,14 @@ pub(super) struct MissedSlot<'a> {
     pub(super) after: Option<&'a str>,
 }
 
-/// A claim needs the consent of every member, so it also waits for one that is suspended or cut off, or
-/// whose machine has failed.
+/// A claim needs the consent of every member, so it also waits for one that is suspended or cut off.
 fn takeover_deadline_ms(history: &History, kill: &Kill) -> i64 {
     let detected_ms = kill.span.to_ms + history.settings.detection_ms;
     let takeover = TimeRange::new(kill.span.from_ms, detected_ms + TAKEOVER_MS);
 
     let silences = history.partitions.iter().chain(&history.suspensions).map(|impaired| impaired.span);
-    let kills = history.kills.iter().filter(|_| history.settings.detection_ms > 0);
-    let undetected = kills
-        .map(|other| TimeRange::new(other.span.from_ms, other.span.to_ms + history.settings.detection_ms));
-
-    let ends = silences
-        .chain(undetected)
-        .filter(|span| span.overlaps(takeover))
-        .map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
+    let ends =
+        silences.filter(|span| span.overlaps(takeover)).map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
     ends.fold(detected_ms, i64::max) + TAKEOVER_MS
 }
 
@@ -273,7 +266,7 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         let may_have_listed_it =
             history.is_removed(target, kill.span.to_ms) && may_have_outlasted_owner(&kill.node);
         let may_have_inherited = may_have_listed_it
-            || TimeRange::new(kill.ready_ms, kill.ready_ms + RAMP_UP_MS).overlaps(until_kill)
+            || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS
             || history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
         if !(was_owner(&kill.node) || kill.targets.contains(&target) || may_have_inherited) {
             return None;

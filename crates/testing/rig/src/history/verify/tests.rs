@@ -217,20 +217,6 @@ fn kill_allows_gaps_until_a_timely_takeover() {
 }
 
 #[test]
-fn takeover_waits_for_the_detection_of_a_second_failed_machine() {
-    let resumed_at = |second_kill, slot| {
-        let mut run =
-            HistoryBuilder::new().scrape("a", 0..5).kill("a", 5, false).kill("b", second_kill, false);
-        run.0.settings.detection_ms = 7_000;
-        run.scrape("a", slot..SLOTS)
-    };
-
-    resumed_at(8, 20).expect(&[], &[(Allowance::Takeover, 15)]);
-    resumed_at(8, 21).expect(&[ViolationKind::MissedScrape], &[(Allowance::Takeover, 15)]);
-    resumed_at(25, 18).expect(&[ViolationKind::MissedScrape], &[(Allowance::Takeover, 12)]);
-}
-
-#[test]
 fn kill_does_not_excuse_a_gap_on_another_node() {
     let run = HistoryBuilder::new().scrape("b", 0..10).kill("a", 10, true).scrape("b", 11..SLOTS);
     run.expect(&[ViolationKind::MissedScrape], &[]);
@@ -508,18 +494,6 @@ fn crash_of_a_node_that_dropped_the_target_before_its_owner_excuses_no_marker() 
     for node in ["owner", "late", "unobserved"] {
         after_crash_of(node).expect(&[], &[(Allowance::Unsynced, 1)]);
     }
-}
-
-#[test]
-fn crash_of_a_new_node_excuses_markers_only_if_it_took_targets_after_the_last_scrape() {
-    let after_crash = |ready_slot| {
-        let mut run = unmarked_after_staggered_removal().kill("early", 15, false);
-        run.0.kills[0].ready_ms = slot_start_ms(ready_slot);
-        run
-    };
-
-    after_crash(2).expect(&[], &[(Allowance::Unsynced, 1)]);
-    after_crash(0).expect(&[ViolationKind::StalenessMarker], &[]);
 }
 
 #[test]
