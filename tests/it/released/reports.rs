@@ -11,12 +11,14 @@ use super::storage::archive;
 use super::{collect_json_fields, run};
 
 /// Commands that query the node at `ADDRESS`.
-const NODE_COMMANDS: [&str; 13] = [
+const NODE_COMMANDS: [&str; 14] = [
     "cluster nodes --server=ADDRESS --output=json",
     "cluster targets --server=ADDRESS --output=json",
     "cluster explain app --server=ADDRESS --output=json",
     "cluster delivery --server=ADDRESS --output=json",
     "cluster simulate --add=1 --server=ADDRESS --output=json",
+    // Whether an added node gets the target depends on the target's port. A replacement always gets it.
+    "cluster simulate --add=two --remove=one --server=ADDRESS --output=json",
     "cardinality --metric=jobs_total --server=ADDRESS --output=json",
     "log-level --server=ADDRESS",
     "cluster history --server=ADDRESS --output=json",
