@@ -111,7 +111,12 @@ impl Entry {
         cx.counters.claims += 1;
         let gap = last.map(|last| first_slot.since(last.next()));
         let reason = StartReason::Free { left: want.departed_owner.clone() };
-        let start = Start { domain: domain.clone(), key, first_slot, reason, state: None, gap };
+
+        // The state of a lost grant is current if no slot has begun since.
+        let is_unused = gap == Some(0) && want.last_ms <= self.history().last_ms;
+        let state = self.take_unacknowledged_state().filter(|_| is_unused);
+
+        let start = Start { domain: domain.clone(), key, first_slot, reason, state, gap };
         self.acquire(cx, start, None);
     }
 

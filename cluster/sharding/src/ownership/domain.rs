@@ -221,7 +221,7 @@ impl Domain {
     pub(super) fn refresh(&mut self, cx: &mut Context<'_>) {
         for (key, entry) in &mut self.keys {
             entry.key_placement = cx.key_placement(&self.name, *key);
-            entry.forget_departed_peers(cx.peers);
+            entry.forget_departed_peers(cx.peers, self.is_scheduled);
             entry.retain_witnesses(&cx.placement.ids);
             entry.reset_backoff(cx.now.mono_ms);
             if !entry.awaits_surge(cx, *key) && entry.advance(cx, &self.name, *key, self.is_compared) {
@@ -487,6 +487,7 @@ impl Entry {
             granted_by: None,
         }));
         self.clear_trail();
+        self.take_unacknowledged_state();
         self.history_mut().min_query_round = cx.sequence;
         self.queried = None;
         self.history_mut().last_move = Some(Move { at_ms: cx.now.wall_ms, arrived: true, peer });

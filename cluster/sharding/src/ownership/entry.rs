@@ -65,6 +65,8 @@ pub(super) struct TokenHistory {
     /// because the sender acts on it.
     pub(super) declined_claim: ClaimNumber,
     pub(super) last_move: Option<Move>,
+    /// The state in a grant whose recipient was lost before it acknowledged. It is kept until the next claim.
+    pub(super) unacknowledged_state: Option<Bytes>,
     /// The last peers that reported the key's deletion, newest first. A rollout replaces some of them.
     pub(super) witnesses: [Option<PeerId>; MAX_WITNESSES],
 }
@@ -75,6 +77,7 @@ static NO_HISTORY: TokenHistory = TokenHistory {
     accepted_claim: ClaimNumber(0),
     declined_claim: ClaimNumber(0),
     last_move: None,
+    unacknowledged_state: None,
     witnesses: [None; MAX_WITNESSES],
 };
 
@@ -229,7 +232,9 @@ impl Entry {
     }
 
     /// Removes state about departed peers. A token in flight to such a peer becomes unowned.
-    pub(super) fn forget_departed_peers(&mut self, peers: &Peers) {
+    ///
+    /// Only the state of a scheduled key is kept, because its slots show whether the peer can have used it.
+    pub(super) fn forget_departed_peers(&mut self, peers: &Peers, is_scheduled: bool) {
         if let Some(peer) = self.confirmed.filter(|peer| !peers.is_alive(*peer)) {
             self.confirmed = None;
             self.departed_owner = Some(peer);
@@ -239,9 +244,18 @@ impl Entry {
         if let TokenState::Granted(granted) = &self.token
             && !peers.is_alive(granted.to)
         {
-            self.history_mut().last_ms = Some(granted.last_ms);
+            let (last_ms, state) = (granted.last_ms, granted.state.clone());
             self.token = TokenState::Idle;
+
+            let history = self.history_mut();
+            history.last_ms = Some(last_ms);
+            history.unacknowledged_state = state.filter(|_| is_scheduled);
         }
+    }
+
+    /// Removes the state of an unacknowledged grant, because some node is about to hold the key.
+    pub(super) fn take_unacknowledged_state(&mut self) -> Option<Bytes> {
+        self.history.as_mut()?.unacknowledged_state.take()
     }
 
     /// Records that a peer has reported the key's deletion.

@@ -221,6 +221,7 @@ impl Entry {
             self.trail(cx.now.mono_ms).filter(|trail| trail.peer != from).collect()
         };
         self.add_to_trail(from, TrailReason::ReportedFree, cx.now.mono_ms);
+        self.take_unacknowledged_state();
         WantDecision::Free { last_ms: self.history().last_ms, trail }
     }
 

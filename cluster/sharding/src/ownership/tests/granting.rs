@@ -84,16 +84,22 @@ fn grant_is_resent_immediately_on_reconnect() {
 }
 
 #[test]
-fn token_sent_to_departed_peer_is_reclaimed() {
-    let (mut harness, key) = releasing();
-    harness.blocked.insert("b".into(), Vec::new());
-    let stopped = harness.stopped("a", key);
-    let last = stopped.last_slot.unwrap();
-    harness.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
-    harness.view("a", &["a"]);
-    assert_eq!(harness.owners(key), ["a"]);
-    let start = harness.last_start("a");
-    assert_eq!((start.first_slot, start.state), (last + 1, None));
+fn token_sent_to_departed_peer_is_reclaimed_with_its_state_unless_the_peer_may_have_used_it() {
+    for (is_scheduled, slots, keeps_state) in [(true, 0, true), (true, 1, false), (false, 0, false)] {
+        let (mut harness, key) = releasing();
+        harness.machines.get_mut("a").unwrap().set_scheduled(DOMAIN, is_scheduled);
+        harness.blocked.insert("b".into(), Vec::new());
+        let stopped = harness.stopped("a", key);
+        let last = stopped.last_slot.unwrap();
+        harness.input("a", |machine, now| machine.stopped(now, DOMAIN, vec![stopped]));
+
+        harness.advance(slots * INTERVAL_MS);
+        harness.view("a", &["a"]);
+
+        assert_eq!(harness.owners(key), ["a"]);
+        let start = harness.last_start("a");
+        assert_eq!((start.first_slot, start.state.is_some()), (last + (1 + slots), keeps_state));
+    }
 }
 
 #[test]
