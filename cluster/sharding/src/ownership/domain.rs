@@ -372,9 +372,14 @@ impl Entry {
     ) -> bool {
         match candidate {
             Candidate::Me => cx.may_own_key(domain, key, self),
-            // In a compared domain, the participants are about to discover the key, or have seen it deleted.
             Candidate::Unassigned => {
-                !is_compared && cx.may_own_unassigned() && !cx.is_dropped_by_witness(self)
+                // In a compared domain, the participants are about to discover the key, or have seen it
+                // deleted, unless they are too few for this replica.
+                let is_surplus_replica = self.key_placement.owner.is_none() && !cx.stale.contains(domain);
+
+                (!is_compared || is_surplus_replica)
+                    && cx.may_own_unassigned()
+                    && !cx.is_dropped_by_witness(self)
             }
             Candidate::Peer(_) => false,
         }

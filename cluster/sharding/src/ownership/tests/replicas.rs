@@ -1,7 +1,7 @@
 //! The second replica of a key shares the node of the first only if no other node has discovered the key.
 
 use super::harness::{DOMAIN, Harness, INTERVAL_MS, keys_owned_by, view};
-use crate::ownership::{KeySpec, Name, NodeState, Phase, View};
+use crate::ownership::{KeySpec, Name, NodeState, Phase, StaleDomains, View};
 use crate::placement::domain_of_rank;
 
 const NAMES: [&str; 2] = ["a", "b"];
@@ -55,4 +55,23 @@ fn lagging_node_does_not_leave_its_replica_to_the_owner_of_the_other() {
     }
 
     assert_eq!(owners(&harness, key), [["a"], ["b"]]);
+}
+
+#[test]
+fn viewer_holds_the_replica_for_which_there_is_no_participant_unless_its_discovery_fails() {
+    let key = keys_owned_by("a", &NAMES, 1)[0];
+
+    for (stale, second) in [(None, vec!["b"]), (Some(DOMAIN.to_owned()), vec![])] {
+        let nodes = [("a", NodeState::Participant), ("b", NodeState::Viewer)];
+        let mut harness = Harness::new(&NAMES);
+        harness.view_with_states("a", &nodes);
+        let view = View { stale: StaleDomains(stale.into_iter().collect()), ..view(&nodes) };
+        harness.input("b", |machine, now| machine.set_view(now, view));
+
+        for name in NAMES {
+            discover(&mut harness, name, key);
+        }
+
+        assert_eq!(owners(&harness, key), [vec!["a"], second]);
+    }
 }
