@@ -60,14 +60,21 @@ pub(super) struct MissedSlot<'a> {
     pub(super) after: Option<&'a str>,
 }
 
-/// A claim needs the consent of every member, so it also waits for one that is suspended or cut off.
+/// A claim needs the consent of every member, so it also waits for one that is suspended or cut off, or
+/// whose machine has failed.
 fn takeover_deadline_ms(history: &History, kill: &Kill) -> i64 {
     let detected_ms = kill.span.to_ms + history.settings.detection_ms;
     let takeover = TimeRange::new(kill.span.from_ms, detected_ms + TAKEOVER_MS);
 
     let silences = history.partitions.iter().chain(&history.suspensions).map(|impaired| impaired.span);
-    let ends =
-        silences.filter(|span| span.overlaps(takeover)).map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
+    let kills = history.kills.iter().filter(|_| history.settings.detection_ms > 0);
+    let undetected = kills
+        .map(|other| TimeRange::new(other.span.from_ms, other.span.to_ms + history.settings.detection_ms));
+
+    let ends = silences
+        .chain(undetected)
+        .filter(|span| span.overlaps(takeover))
+        .map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
     ends.fold(detected_ms, i64::max) + TAKEOVER_MS
 }
 

@@ -217,6 +217,20 @@ fn kill_allows_gaps_until_a_timely_takeover() {
 }
 
 #[test]
+fn takeover_waits_for_the_detection_of_a_second_failed_machine() {
+    let resumed_at = |second_kill, slot| {
+        let mut run =
+            HistoryBuilder::new().scrape("a", 0..5).kill("a", 5, false).kill("b", second_kill, false);
+        run.0.settings.detection_ms = 7_000;
+        run.scrape("a", slot..SLOTS)
+    };
+
+    resumed_at(8, 20).expect(&[], &[(Allowance::Takeover, 15)]);
+    resumed_at(8, 21).expect(&[ViolationKind::MissedScrape], &[(Allowance::Takeover, 15)]);
+    resumed_at(25, 18).expect(&[ViolationKind::MissedScrape], &[(Allowance::Takeover, 12)]);
+}
+
+#[test]
 fn kill_does_not_excuse_a_gap_on_another_node() {
     let run = HistoryBuilder::new().scrape("b", 0..10).kill("a", 10, true).scrape("b", 11..SLOTS);
     run.expect(&[ViolationKind::MissedScrape], &[]);
