@@ -275,7 +275,10 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         let may_have_inherited = may_have_listed_it
             || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS
             || history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
-        if !(was_owner(&kill.node) || kill.targets.contains(&target) || may_have_inherited) {
+        let has_listed_it = kill.targets.contains(&target)
+            || history.is_removed(target, kill.span.from_ms)
+                && history.last_owners.contains(&(target, kill.node.clone()));
+        if !(was_owner(&kill.node) || has_listed_it || may_have_inherited) {
             return None;
         }
         if kill.span.overlaps(pending) {
@@ -306,8 +309,10 @@ pub(super) fn lost_series_list(
     let [before, after] = scrapers;
     let caused_by = |kill: &Kill| {
         let was_owner = before == Some(kill.node.as_str()) || kill.targets.contains(&target);
-        // The target may have been moving to the killed node.
-        kill.span.overlaps(between) && (was_owner || before != after)
+        // The target may have been moving to or from the killed node.
+        let was_moving = before != after || kill.moving_targets.contains(&target);
+
+        kill.span.overlaps(between) && (was_owner || was_moving)
     };
     if history.kills.iter().any(caused_by) {
         return Some(Allowance::Takeover);

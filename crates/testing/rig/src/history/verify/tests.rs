@@ -86,6 +86,7 @@ impl HistoryBuilder {
             span: TimeRange::new(slot_start_ms(slot) - 500, slot_start_ms(slot) - 490),
             ready_ms: slot_start_ms(-60),
             targets: Vec::new(),
+            moving_targets: Vec::new(),
             aggregated_ms: None,
             was_vote_needed: false,
             storage_lost,
@@ -511,6 +512,18 @@ fn crash_of_a_node_that_dropped_the_target_before_its_owner_excuses_no_marker() 
 }
 
 #[test]
+fn crash_of_an_observed_last_owner_excuses_markers_until_they_are_due() {
+    let after_crash_in = |slot| {
+        let mut run = unmarked_after_staggered_removal().kill("early", slot, false);
+        run.0.last_owners.insert((0, "early".to_owned()));
+        run
+    };
+
+    after_crash_in(15).expect(&[], &[(Allowance::Unsynced, 1)]);
+    after_crash_in(23).expect(&[ViolationKind::StalenessMarker], &[]);
+}
+
+#[test]
 fn partition_excuses_markers_only_if_it_cut_off_a_possible_owner() {
     let with_partition = |node, slots| unmarked_after_staggered_removal().cut_off(node, slots);
 
@@ -584,6 +597,10 @@ fn kill_excuses_only_the_marker_of_the_takeover() {
 
     let other_node = HistoryBuilder::new().scrape("b", 0..SLOTS).kill("a", 10, false).change_series();
     other_node.omit_marker(10).expect(&[ViolationKind::StalenessMarker], &[]);
+
+    let mut moving = HistoryBuilder::new().scrape("b", 0..SLOTS).kill("a", 10, false).change_series();
+    moving.0.kills[0].moving_targets = vec![0];
+    moving.omit_marker(10).expect(&[], &[(Allowance::Takeover, 1)]);
 }
 
 #[test]
