@@ -6,7 +6,7 @@ use crate::details::{Details, Exemplar};
 use crate::labels::LazyLabels;
 use crate::layout::Layout;
 use crate::receipt::Receipt;
-use crate::stale::STALE_NAN;
+use crate::stale::{STALE_NAN, is_stale};
 
 /// The value of every row of an exemplar-only batch: a NaN that differs from the staleness marker and from
 /// the NaN of scrapes. Disk queues store it like any other value, so the bits must not change.
@@ -140,6 +140,12 @@ impl Batch {
     #[must_use]
     pub fn is_exemplars_only(&self) -> bool {
         !self.is_empty() && self.values.iter().all(|value| value.to_bits() == NO_SAMPLE_BITS)
+    }
+
+    /// Whether the batch consists of staleness markers. A scrape never mixes them with samples.
+    #[must_use]
+    pub fn has_only_markers(&self) -> bool {
+        self.values.iter().copied().all(is_stale)
     }
 
     /// Returns the number of samples.

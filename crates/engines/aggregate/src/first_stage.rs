@@ -9,7 +9,7 @@ use model::{Batch, Slot};
 
 use crate::codec::{Reader, Writer};
 use crate::group_table::GroupTable;
-use crate::input::{Input, is_markers};
+use crate::input::Input;
 use crate::member::SharedLists;
 use crate::open_window::{Contributor, OpenWindow, Payload};
 use crate::output::{OutputGroups, Window};
@@ -126,7 +126,7 @@ impl FirstStage {
         let batch = input.batch;
         let target = self.suspended.resume(source, self.targets.entry(source).or_default(), input);
         // The markers of a failed scrape end the body's series. Those of a removed target also end `up`.
-        let is_affected = if is_markers(batch) {
+        let is_affected = if batch.has_only_markers() {
             target.has_ended |= batch.live_layouts.is_none();
             [true, batch.live_layouts.is_none()]
         } else {

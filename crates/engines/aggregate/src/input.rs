@@ -72,8 +72,3 @@ impl Input<'_> {
         !value.is_nan() || self.keeps_nan && !is_stale(value)
     }
 }
-
-/// Returns whether a batch consists of staleness markers. A scrape never mixes them with samples.
-pub(crate) fn is_markers(batch: &Batch) -> bool {
-    batch.values.iter().copied().all(is_stale)
-}

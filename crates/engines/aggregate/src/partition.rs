@@ -10,7 +10,6 @@ use model::{Batch, Slot, SlotPart};
 use crate::admission::GroupLimiter;
 use crate::codec::{Reader, Writer};
 use crate::duplicates::{Duplicates, Screening};
-use crate::input::is_markers;
 use crate::member::Members;
 use crate::output::{OutputGroups, Start, Window};
 use crate::partial::Partial;
@@ -356,7 +355,7 @@ impl Partition {
         let window = Window { zero_at, is_incomplete: true, ..Window::at(last) };
 
         let mut batches = self.output.write(emit.rule, emit.source, window);
-        batches.retain(|batch| !is_markers(batch));
+        batches.retain(|batch| !batch.has_only_markers());
         self.output.written = written + 1;
         for batch in &mut batches {
             batch.timestamp = batch.timestamp.min(written + 1);
@@ -387,7 +386,7 @@ impl Partition {
     fn finish(&mut self, mut batches: Vec<Batch>, emit: &Emit<'_>) -> Vec<Batch> {
         for simultaneous in batches.chunk_by_mut(|first, second| first.timestamp == second.timestamp) {
             let time = simultaneous[0].timestamp;
-            let is_zeros = time < self.output.written && !is_markers(&simultaneous[0]);
+            let is_zeros = time < self.output.written && !simultaneous[0].has_only_markers();
             self.last_timestamp = (time + emit.settings.shift()).max(self.last_timestamp + 1);
 
             for batch in simultaneous {

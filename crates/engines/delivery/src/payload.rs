@@ -53,6 +53,11 @@ pub trait Payload: Clone + Send + Sync + 'static {
         false
     }
 
+    /// Whether the rows only mark the end of their series.
+    fn has_only_markers(&self) -> bool {
+        false
+    }
+
     /// Returns the last row up to `row` before which the payload is cheap to divide.
     fn boundary_before(&self, row: usize) -> usize {
         row

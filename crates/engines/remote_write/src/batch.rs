@@ -202,6 +202,10 @@ impl Payload for QueuedBatch {
         !self.0.is_exemplars_only() && (self.0.timestamps.is_none() || self.0.layout.duplicates().is_none())
     }
 
+    fn has_only_markers(&self) -> bool {
+        self.0.has_only_markers()
+    }
+
     /// Templates cover whole chunks.
     fn boundary_before(&self, row: usize) -> usize {
         let ends = self.0.layout.chunks().iter().scan(0, |end, chunk| {

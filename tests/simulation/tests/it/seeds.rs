@@ -32,6 +32,12 @@ fn partly_outdated_backlog_delays_no_fresh_sample() {
     check([366, 407]);
 }
 
+/// A crashed node returns late, and only the staleness markers in its backlog are valid.
+#[test]
+fn markers_of_an_outdated_backlog_delay_no_fresh_sample() {
+    check([225]);
+}
+
 /// A component is renamed during a partition, so the sides claim a new target under different names.
 #[test]
 fn target_whose_claims_merge_gets_no_staleness_markers() {

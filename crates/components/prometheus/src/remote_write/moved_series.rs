@@ -11,7 +11,6 @@ use std::time::{Duration, SystemTime};
 use cluster::{Cluster, Json, Peer, PeerCall, State};
 use model::flow::{Consume as _, Downstream as _, Samples};
 use model::source_state::{SourceId, SourceState};
-use model::stale::is_stale;
 use model::{Batch, Labels, Layout, Slot, SlotPart};
 use parking_lot::Mutex;
 use sink::Outputs;
@@ -116,7 +115,7 @@ impl MovedSeries {
             *latest = new();
         }
 
-        if !batch.values.iter().all(|value| is_stale(*value)) {
+        if !batch.has_only_markers() {
             latest.end = latest.end.max(end_of(batch, slot));
             latest.layouts.push(batch.layout.clone());
         }

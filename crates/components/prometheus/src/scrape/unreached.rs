@@ -12,7 +12,6 @@ use cluster::ownership::StartReason;
 use key_map::PackedMap;
 use model::flow::{Consume, CopyCost, Downstream as _, Samples, Visitor};
 use model::source_state::{SourceId, SourceState};
-use model::stale::is_stale;
 use model::{Batch, SlotPart};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -163,7 +162,7 @@ impl UnreachedTargets {
             self.record_failure(batch.source, interval, now);
             return false;
         }
-        if has_only_markers(batch) {
+        if batch.has_only_markers() {
             return false;
         }
 
@@ -190,7 +189,7 @@ impl UnreachedTargets {
     /// then succeeds, and would overtake the whole backlog of the other side.
     fn observe_dropped(&self, batch: &Batch, interval: Duration) -> bool {
         let follows_merge = self.membership.has_merged_within(REJOIN_TIME + interval);
-        if !follows_merge || has_only_markers(batch) || self.tracks(batch.source) {
+        if !follows_merge || batch.has_only_markers() || self.tracks(batch.source) {
             return false;
         }
 
@@ -254,10 +253,6 @@ impl UnreachedTargets {
         // The queries during the pause have missed those nodes. A new pause discards their results.
         self.sink.order_after_other_nodes((), key);
     }
-}
-
-fn has_only_markers(batch: &Batch) -> bool {
-    batch.values.iter().all(|value| is_stale(*value))
 }
 
 impl SourceState for UnreachedTargets {

@@ -9,7 +9,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Aggregator, RuleState, count_samples};
 use crate::admission::GroupLimiter;
-use crate::input::{Input, is_markers};
+use crate::input::Input;
 use crate::member::Observer;
 use crate::rule::{Kind, Rule};
 use crate::stats::{Problem, RuleReport};
@@ -129,11 +129,11 @@ impl Aggregator {
                 self.needs_peers |= rule.has_scrape_total() && slot.is_assigned;
             }
             // Only the markers of a scrape list its live series, so these end the target.
-            Kind::Window(_) if is_markers(batch) && batch.live_layouts.is_none() => {
+            Kind::Window(_) if batch.has_only_markers() && batch.live_layouts.is_none() => {
                 first.end_target(source, slot)
             }
             // Further replicas would count each sample again.
-            Kind::Window(_) if is_markers(batch) || slot.replica > 0 => {}
+            Kind::Window(_) if batch.has_only_markers() || slot.replica > 0 => {}
             Kind::Window(_) if self.participation.is_excluded() => {
                 skip(&input, earlier, Problem::Undelivered, report)
             }

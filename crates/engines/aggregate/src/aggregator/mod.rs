@@ -22,7 +22,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::attendance::{Attendance, DeliveryTimes, ProcessId};
 use crate::first_stage::FirstStage;
-use crate::input::{FirstValues, is_markers};
+use crate::input::FirstValues;
 use crate::member::{IsolatedSeries, SharedLists};
 use crate::outbox::Outbox;
 use crate::output::Window;
@@ -416,7 +416,7 @@ impl Aggregator {
                 outputs.extend(partition.output.write(&state.rule, self.keys[*index], Window::at(window)));
             }
         }
-        outputs.retain(|output| !is_markers(output));
+        outputs.retain(|output| !output.has_only_markers());
         outputs
     }
 

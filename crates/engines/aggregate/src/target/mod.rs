@@ -17,7 +17,7 @@ use model::{Batch, Layout, Slot};
 use crate::counters::{self, StartTimes, UNKNOWN};
 use crate::group_table::GroupTable;
 use crate::histogram::HistogramSum;
-use crate::input::{FirstValues, Input, is_markers};
+use crate::input::{FirstValues, Input};
 use crate::listing::Listing;
 use crate::member::{Member, Observer};
 use crate::open_window::Contributor;
@@ -336,7 +336,7 @@ impl Target {
         self.seen = slot.start;
         self.interval = interval.max(slot.interval);
 
-        if is_markers(&selected) {
+        if selected.has_only_markers() {
             self.detached
                 .extend(selected.layout.iter().map(|series| (series.stable_hash(), (UNKNOWN, slot.start))));
             self.lanes.iter_mut().for_each(|lane| lane.searched = Weak::new());

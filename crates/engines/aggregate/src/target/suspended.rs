@@ -11,7 +11,7 @@ use model::source_state::SourceId;
 
 use super::Target;
 use crate::counters;
-use crate::input::{Input, is_markers};
+use crate::input::Input;
 
 /// Whether several scrape components of this node have the key of a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl SuspendedTargets {
         let target = Target::find(active, input.slot.target);
 
         // Markers add nothing to a total, and can come from outside a scrape.
-        if is_markers(input.batch) {
+        if input.batch.has_only_markers() {
             return target;
         }
 

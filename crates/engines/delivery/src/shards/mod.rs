@@ -338,7 +338,10 @@ impl<R: Protocol> Shard<R> {
 
         match response.outcome {
             Outcome::Accepted | Outcome::Partial(_) => {
-                self.futile_time = Duration::ZERO;
+                // The markers of an outdated backlog are valid, because no newer sample follows them.
+                if !request.slices.iter().all(|slice| slice.payload.has_only_markers()) {
+                    self.futile_time = Duration::ZERO;
+                }
                 self.record_progress(request);
                 self.context.size_limit.record_success(request.built.bytes, elapsed);
                 self.record_stored(request, &response);

@@ -19,7 +19,6 @@ use component::{Bridge, BuildError, Fanout, MetricsReceiver, Setup};
 use hashbrown::HashMap;
 use model::flow::{Consume as _, CopyCost, Samples, Signal as _};
 use model::source_state::SourceId;
-use model::stale::is_stale;
 use model::{Batch, MetricType, SeriesRef};
 use otlp::{
     Kind, MetricKind, MetricWriter, Origin, Otlp, Part, RequestWriter, ResourceWriter, ScopeGroupWriter,
@@ -113,7 +112,7 @@ impl Prometheus {
     fn encode(&self, batch: &Batch) -> (Vec<u8>, usize) {
         let is_report =
             batch.iter().next().is_some_and(|(series, _, _)| report_metadata(series.metric_name()).is_some());
-        let has_markers = batch.values.iter().all(|value| is_stale(*value));
+        let has_markers = batch.has_only_markers();
         let scraped_info = match (is_report, has_markers) {
             (true, _) => self.target_info.take(batch.source),
             (false, true) => self.target_info.get(batch.source),
