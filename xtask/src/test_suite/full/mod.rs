@@ -27,6 +27,10 @@ pub fn run(options: &SuiteOptions) -> Result<()> {
     let mut record = Record::open(&run::root(), &run::target_dir())?;
 
     if options.list {
+        match &record {
+            Some(record) => eprintln!("results on {}:", record.commit()),
+            None => eprintln!("{NO_RECORD}"),
+        }
         for suite in selected {
             let state = if has_passed(record.as_ref(), suite) { "passed" } else { "left" };
             println!("{state:<8}{}", suite.name);
