@@ -95,7 +95,8 @@ pub fn cargo(subcommand: &str, target: &str) -> Result<Command> {
     let mut prerequisites = Prerequisites::default();
     require(target, &mut prerequisites)?;
     prerequisites.check()?;
-    if target == MACOS && !matches!(subcommand, "check" | "clippy") {
+    let is_check = matches!(subcommand, "check" | "clippy");
+    if target == MACOS && !is_check {
         bail!("{MACOS} supports only `check` and `clippy`, because linking requires Apple's SDK");
     }
     let toolchain = Toolchain::current()?;
@@ -119,10 +120,11 @@ pub fn cargo(subcommand: &str, target: &str) -> Result<Command> {
         command.env("CARGO_ZIGBUILD_ZIG_PATH", tools::locate("zig")?);
     }
     command.args(["--target", target]);
-    if target == MACOS {
-        // These libraries need Apple's SDK, and a check does not link them. An override skips a build script.
+    if is_check {
+        // These libraries take minutes to build, and a check does not link them. An override skips a build
+        // script.
         for library in ["openssl", "rdkafka"] {
-            command.args(["--config", &format!("target.{MACOS}.{library}.rustc-link-lib=[]")]);
+            command.args(["--config", &format!("target.{target}.{library}.rustc-link-lib=[]")]);
         }
     }
 
