@@ -44,18 +44,6 @@ fn target_whose_claims_merge_gets_no_staleness_markers() {
     check([579]);
 }
 
-/// A crash leaves two nodes for two replicas, and the backend denies one of them.
-#[test]
-fn replica_is_scraped_while_only_one_node_can_deliver() {
-    check([163]);
-}
-
-/// A target is granted to a machine that has failed, and returns before its next slot.
-#[test]
-fn target_that_never_reached_its_new_owner_keeps_its_series() {
-    check([666]);
-}
-
 /// In this schedule, five nodes crash within 21 s while the links are slow.
 #[test]
 fn crashes_over_congested_links_are_taken_over_in_time() {

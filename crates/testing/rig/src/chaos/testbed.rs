@@ -106,11 +106,6 @@ pub trait Testbed: Send + Sync {
     /// Returns the targets that a node owns, or `None` if it does not respond.
     fn owned_targets(&self, node: NodeNumber) -> impl Future<Output = Option<Vec<usize>>> + Send;
 
-    /// Returns the targets of all running nodes, once for each owner, if they can be observed at one instant.
-    fn all_owned_targets(&self) -> Option<Vec<usize>> {
-        None
-    }
-
     /// Begins a fault, waits for `length`, and ends the fault.
     fn inject(&self, fault: Fault, length: Duration) -> impl Future<Output = Result<(), StepError>> + Send;
 }

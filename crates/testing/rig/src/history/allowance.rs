@@ -60,21 +60,14 @@ pub(super) struct MissedSlot<'a> {
     pub(super) after: Option<&'a str>,
 }
 
-/// A claim needs the consent of every member, so it also waits for one that is suspended or cut off, or
-/// whose machine has failed.
+/// A claim needs the consent of every member, so it also waits for one that is suspended or cut off.
 fn takeover_deadline_ms(history: &History, kill: &Kill) -> i64 {
     let detected_ms = kill.span.to_ms + history.settings.detection_ms;
     let takeover = TimeRange::new(kill.span.from_ms, detected_ms + TAKEOVER_MS);
 
     let silences = history.partitions.iter().chain(&history.suspensions).map(|impaired| impaired.span);
-    let kills = history.kills.iter().filter(|_| history.settings.detection_ms > 0);
-    let undetected = kills
-        .map(|other| TimeRange::new(other.span.from_ms, other.span.to_ms + history.settings.detection_ms));
-
-    let ends = silences
-        .chain(undetected)
-        .filter(|span| span.overlaps(takeover))
-        .map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
+    let ends =
+        silences.filter(|span| span.overlaps(takeover)).map(|span| span.to_ms.min(span.from_ms + CONSENT_MS));
     ends.fold(detected_ms, i64::max) + TAKEOVER_MS
 }
 
@@ -275,10 +268,7 @@ pub(super) fn missing_marker(history: &History, target: usize, pending: TimeRang
         let may_have_inherited = may_have_listed_it
             || kill.span.from_ms - kill.ready_ms < RAMP_UP_MS
             || history.stops.iter().any(|stop| was_owner(&stop.node) && stop.span.overlaps(until_kill));
-        let has_listed_it = kill.targets.contains(&target)
-            || history.is_removed(target, kill.span.from_ms)
-                && history.last_owners.contains(&(target, kill.node.clone()));
-        if !(was_owner(&kill.node) || has_listed_it || may_have_inherited) {
+        if !(was_owner(&kill.node) || kill.targets.contains(&target) || may_have_inherited) {
             return None;
         }
         if kill.span.overlaps(pending) {
@@ -309,10 +299,8 @@ pub(super) fn lost_series_list(
     let [before, after] = scrapers;
     let caused_by = |kill: &Kill| {
         let was_owner = before == Some(kill.node.as_str()) || kill.targets.contains(&target);
-        // The target may have been moving to or from the killed node.
-        let was_moving = before != after || kill.moving_targets.contains(&target);
-
-        kill.span.overlaps(between) && (was_owner || was_moving)
+        // The target may have been moving to the killed node.
+        kill.span.overlaps(between) && (was_owner || before != after)
     };
     if history.kills.iter().any(caused_by) {
         return Some(Allowance::Takeover);

@@ -7,7 +7,7 @@ mod freshness;
 mod settings;
 mod verify;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -104,8 +104,6 @@ pub struct Kill {
     pub ready_ms: i64,
     /// The targets that the node listed just before the signal.
     pub targets: Vec<usize>,
-    /// The targets that were between two owners at that time. Empty if the run cannot observe them.
-    pub moving_targets: Vec<usize>,
     /// The aggregates up to this timestamp had arrived before the signal.
     pub aggregated_ms: Option<i64>,
     /// Whether the other nodes needed its vote, because some were too new to be voters.
@@ -227,8 +225,6 @@ pub struct History {
     pub added_ms: BTreeMap<usize, i64>,
     /// When discovery stopped listing a target.
     pub removed_ms: BTreeMap<usize, i64>,
-    /// The removed targets, with each node that listed one as its own after its removal.
-    pub last_owners: BTreeSet<(usize, String)>,
     /// Whether the schedule keeps its only killed node down for longer than the backlog wait.
     pub has_late_return: bool,
     /// The times in which targets were slow.

@@ -381,10 +381,6 @@ impl Testbed for SimulatedCluster {
         self.processes.lock().get(&node).map(Process::owned_targets)
     }
 
-    fn all_owned_targets(&self) -> Option<Vec<usize>> {
-        Some(self.processes.lock().values().flat_map(Process::owned_targets).collect())
-    }
-
     async fn inject(&self, fault: Fault, length: Duration) -> Result<(), StepError> {
         self.begin(fault);
         sleep(length).await;

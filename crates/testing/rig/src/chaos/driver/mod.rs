@@ -177,9 +177,7 @@ impl<T: Testbed> Driver<T> {
                 self.reload_all(change, Duration::from_millis(apart_ms)).await
             }
             Event::ReplaceTargets { count } => {
-                let removed = self.replace_targets(count);
-                // The verifier reports a target that is never dropped.
-                let _ = timeout(TIMEOUT, self.record_last_owners(removed)).await;
+                self.replace_targets(count);
                 Ok(())
             }
 
@@ -215,8 +213,7 @@ impl<T: Testbed> Driver<T> {
         removed..removed + self.settings.targets
     }
 
-    /// Returns the removed targets.
-    fn replace_targets(&self, count: usize) -> Range<usize> {
+    fn replace_targets(&self, count: usize) {
         let Range { start, end } = self.listed();
         let at_ms = self.observe(format!("{count} targets are replaced"));
         self.testbed.list_targets(start + count..end + count);
@@ -224,26 +221,6 @@ impl<T: Testbed> Driver<T> {
         let mut history = self.history.lock();
         history.removed_ms.extend((start..start + count).map(|target| (target, at_ms)));
         history.added_ms.extend((end..end + count).map(|target| (target, at_ms)));
-        start..start + count
-    }
-
-    /// Records the owners of removed targets until they have none. They can move without another scrape.
-    async fn record_last_owners(&self, removed: Range<usize>) {
-        loop {
-            let mut is_owned = false;
-            for node in (1..=self.schedule.total_nodes()).map(NodeNumber) {
-                let owned = self.testbed.owned_targets(node).await.unwrap_or_default();
-                for target in owned.into_iter().filter(|target| removed.contains(target)) {
-                    self.history.lock().last_owners.insert((target, node.to_string()));
-                    is_owned = true;
-                }
-            }
-
-            if !is_owned {
-                return;
-            }
-            sleep(POLL_INTERVAL).await;
-        }
     }
 
     /// Ends the verified period, and waits for its data. The verifier reports what a timeout leaves missing.

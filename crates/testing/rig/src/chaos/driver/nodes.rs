@@ -114,7 +114,6 @@ impl<T: Testbed> Driver<T> {
         let Some(ready_ms) = self.acquire(node, next).await else { return Ok(()) };
 
         let targets = self.testbed.owned_targets(node).await.unwrap_or_else(|| self.listed().collect());
-        let moving_targets = self.moving_targets();
         let aggregated_ms = self.testbed.aggregates().and_then(AggregateCheck::complete_until);
 
         // Of two voters, the one with the first name continues.
@@ -131,21 +130,12 @@ impl<T: Testbed> Driver<T> {
             span,
             ready_ms,
             targets,
-            moving_targets,
             aggregated_ms,
             was_vote_needed,
             storage_lost: restart.is_none_or(|restart| !restart.keep_storage),
             returned_ms,
         });
         Ok(())
-    }
-
-    /// Returns the targets with a replica that no running node lists, if the testbed can observe that.
-    fn moving_targets(&self) -> Vec<usize> {
-        let Some(owned) = self.testbed.all_owned_targets() else { return Vec::new() };
-        let owners = |target: usize| owned.iter().filter(|other| **other == target).count();
-
-        self.listed().filter(|target| owners(*target) < self.schedule.replicas).collect()
     }
 
     /// Returns the time at which the node was ready again, if it returns.

@@ -86,7 +86,6 @@ impl HistoryBuilder {
             span: TimeRange::new(slot_start_ms(slot) - 500, slot_start_ms(slot) - 490),
             ready_ms: slot_start_ms(-60),
             targets: Vec::new(),
-            moving_targets: Vec::new(),
             aggregated_ms: None,
             was_vote_needed: false,
             storage_lost,
@@ -215,20 +214,6 @@ fn kill_allows_gaps_until_a_timely_takeover() {
     killed().scrape("b", 12..SLOTS).expect(&[], &[(Allowance::Takeover, 2)]);
     killed().scrape("b", 17..SLOTS).expect(&[ViolationKind::MissedScrape; 2], &[(Allowance::Takeover, 5)]);
     killed().stall("b", 11, 2_000).scrape("b", 17..SLOTS).expect(&[], &[(Allowance::Takeover, 7)]);
-}
-
-#[test]
-fn takeover_waits_for_the_detection_of_a_second_failed_machine() {
-    let resumed_at = |second_kill, slot| {
-        let mut run =
-            HistoryBuilder::new().scrape("a", 0..5).kill("a", 5, false).kill("b", second_kill, false);
-        run.0.settings.detection_ms = 7_000;
-        run.scrape("a", slot..SLOTS)
-    };
-
-    resumed_at(8, 20).expect(&[], &[(Allowance::Takeover, 15)]);
-    resumed_at(8, 21).expect(&[ViolationKind::MissedScrape], &[(Allowance::Takeover, 15)]);
-    resumed_at(25, 18).expect(&[ViolationKind::MissedScrape], &[(Allowance::Takeover, 12)]);
 }
 
 #[test]
@@ -512,18 +497,6 @@ fn crash_of_a_node_that_dropped_the_target_before_its_owner_excuses_no_marker() 
 }
 
 #[test]
-fn crash_of_an_observed_last_owner_excuses_markers_until_they_are_due() {
-    let after_crash_in = |slot| {
-        let mut run = unmarked_after_staggered_removal().kill("early", slot, false);
-        run.0.last_owners.insert((0, "early".to_owned()));
-        run
-    };
-
-    after_crash_in(15).expect(&[], &[(Allowance::Unsynced, 1)]);
-    after_crash_in(23).expect(&[ViolationKind::StalenessMarker], &[]);
-}
-
-#[test]
 fn partition_excuses_markers_only_if_it_cut_off_a_possible_owner() {
     let with_partition = |node, slots| unmarked_after_staggered_removal().cut_off(node, slots);
 
@@ -597,10 +570,6 @@ fn kill_excuses_only_the_marker_of_the_takeover() {
 
     let other_node = HistoryBuilder::new().scrape("b", 0..SLOTS).kill("a", 10, false).change_series();
     other_node.omit_marker(10).expect(&[ViolationKind::StalenessMarker], &[]);
-
-    let mut moving = HistoryBuilder::new().scrape("b", 0..SLOTS).kill("a", 10, false).change_series();
-    moving.0.kills[0].moving_targets = vec![0];
-    moving.omit_marker(10).expect(&[], &[(Allowance::Takeover, 1)]);
 }
 
 #[test]
